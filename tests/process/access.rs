@@ -9,7 +9,7 @@ mod revocation;
 mod table;
 mod tls;
 
-use crate::lanes::{connect, wait_newest};
+use crate::lanes::connect;
 use crate::upgrade::released::{FIRST, SECOND, THIRD};
 use serde_json::Value;
 use std::fs;
@@ -94,7 +94,6 @@ impl Firm {
         site.found();
         site.wait_calm();
         let (runtime, client) = connect(options(&site, "root"));
-        wait_newest(&runtime, &client);
         Self(site)
     }
 
@@ -279,7 +278,8 @@ fn restricted_reader_learns_nothing_of_other_symbols() {
     {
         let times = TimeRange::ALL;
         let kinds = KindSet::ALL;
-        let question = Question { table: None, times, kinds, wanted: Wanted::Summaries };
+        let question =
+            Question { table: None, times, kinds, wanted: Wanted::Summaries(Default::default()) };
         let parts = vec![Part { end, symbols }];
         let step = Step { question, index: cut.index, parts, cursor: None, rows_max: 99 };
         requests

@@ -9,7 +9,6 @@ use tokio::runtime::Runtime;
 use zepto_client::subscriber::{Event, SubscriberOptions};
 use zepto_client::{Client, ClientOptions, Durability, Kind, ProducerOptions, Tick, TickProducer};
 use zepto_core::limits::{LANES_PER_SHARD_MAX, PRODUCERS_PER_SHARD_MAX};
-use zepto_core::version::Version;
 use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::{Host, SOON, Site, eventually, pause, skipped, system};
 
@@ -17,17 +16,6 @@ pub fn connect(options: ClientOptions) -> (Runtime, Client) {
     let runtime = Runtime::new().expect("a runtime");
     let client = runtime.block_on(Client::connect(options, SOON)).expect("a client");
     (runtime, client)
-}
-
-pub fn wait_newest(runtime: &Runtime, client: &Client) {
-    for member in &client.view().placement().members {
-        eventually("the newest cluster version", SOON, || {
-            runtime
-                .block_on(client.at(&member.address).cluster_version())
-                .ok()
-                .filter(|it| *it == Version::NEWEST)
-        });
-    }
 }
 
 pub fn trade(symbol: u32, event_time_ns: u64) -> Tick {
@@ -130,7 +118,6 @@ fn producer_has_one_connection_to_a_node_with_many_shards() {
     let node = Host::start("a", directory.path(), &[], &["--shards", "8"]);
     let (runtime, client) =
         connect(ClientOptions { shared_memory: false, ..ClientOptions::new([&node.address]) });
-    wait_newest(&runtime, &client);
     let names = Vec::from_iter((0..100).map(|number| format!("S{number}")));
     let symbols = runtime.block_on(client.intern(&names, SOON)).expect("ids");
     let before = sockets(&node);
@@ -160,7 +147,6 @@ fn synced_producer_delays_no_other() {
     let site = journaled(2, "");
 
     let (runtime, client) = connect(ClientOptions::new([&site.nodes[0].address]));
-    wait_newest(&runtime, &client);
     let [mut synced, mut other] = [Durability::Synced, Durability::Replicated].map(|level| {
         runtime
             .block_on(client.producer_for(level, ProducerOptions::default()))
@@ -219,7 +205,6 @@ fn replica_has_room_for_the_producers_of_all_owners() {
     const PRODUCERS: u64 = PRODUCERS_PER_SHARD_MAX as u64 + 100;
     let mut site = Site::small(2).with_config("shards = 1\n").started();
     let (runtime, client) = connect(ClientOptions::new([&site.nodes[0].address]));
-    wait_newest(&runtime, &client);
     let names = Vec::from_iter((0..32).map(|number| format!("S{number}")));
     let ids = runtime.block_on(client.intern(&names, SOON)).unwrap();
     let send_one = |(time, id): (u64, &u32)| {
@@ -252,7 +237,6 @@ fn node_shares_no_wakeup_with_a_producer_or_a_subscriber() {
     let directory = tempfile::tempdir().expect("a directory");
     let node = Host::start("a", directory.path(), &[], &[]);
     let (runtime, client) = connect(ClientOptions::new([&node.address]));
-    wait_newest(&runtime, &client);
     let mut producer = client.producer(ProducerOptions::default());
     let symbol = producer.symbols(&["ES".into()], SOON).expect("an id")[0];
     let mut subscriber =

@@ -1,6 +1,6 @@
 //! The last tick, asked for on the caller's thread.
 
-use crate::lanes::{connect, send, wait_newest};
+use crate::lanes::{connect, send};
 use core::time::Duration;
 use rustix::process::Signal;
 use zepto_client::{Client, ClientOptions, ProducerOptions};
@@ -47,7 +47,6 @@ fn last_tick_follows_its_owner() {
 fn only_an_unconfirmed_query_does_without_the_replica() {
     let site = Site::new(2).started();
     let (runtime, client) = connect(ClientOptions::new([&site.nodes[0].address]));
-    wait_newest(&runtime, &client);
     let mut producer = client.producer(ProducerOptions::default());
     let symbol = producer.symbols(&["ES".into()], SOON).expect("an id")[0];
     send(&mut producer, symbol, [7]);

@@ -1,7 +1,7 @@
 //! Producers come and go without end, and each has a place in a shard only while it needs one.
 
 use crate::access::{add, options, protect};
-use crate::lanes::{abandon, connect, send, trade, wait_newest};
+use crate::lanes::{abandon, connect, send, trade};
 use core::time::Duration;
 use rustix::process::Signal;
 use std::fmt::Write as _;
@@ -27,7 +27,6 @@ struct Desk {
 impl Desk {
     fn new(options: ClientOptions) -> Self {
         let (runtime, client) = connect(options);
-        wait_newest(&runtime, &client);
         let names = Vec::from_iter((0..SYMBOLS).map(|number| format!("S{number}")));
         let symbols = runtime.block_on(client.intern(&names, SOON)).expect("ids");
         Self { client, symbols, runtime }

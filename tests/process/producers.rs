@@ -7,6 +7,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use std::io::Write;
 use tokio::runtime::Runtime;
+use zepto_client::message::PlacementRequest;
 use zepto_client::message::Request;
 use zepto_client::producer::IngestError;
 use zepto_client::{
@@ -278,7 +279,8 @@ fn client_that_waits_for_news_does_not_hold_up_the_stop_of_a_node() {
     let runtime = Runtime::new().expect("a runtime");
     let address = site.nodes[0].address.clone();
     let waiting = runtime.spawn(async move {
-        let request = Request::PlacementNews { after: u64::MAX, wait_ms: u32::MAX };
+        let request =
+            Request::Placement(PlacementRequest { after: u64::MAX, wait_ms: u32::MAX, forks: 0 });
         zepto_client::ask_once(&address, None, &request, LONG).await
     });
     pause(Duration::from_secs(1));

@@ -1,6 +1,6 @@
 //! A replacement deletes only the times that its input stands for.
 
-use crate::lanes::{connect, wait_newest};
+use crate::lanes::connect;
 use core::time::Duration;
 use rustix::process::Signal;
 use std::io::Write;
@@ -68,7 +68,6 @@ impl Desk {
     /// Adds the positions of so many other files to the cluster.
     fn crowd(&self, files: usize) {
         let (runtime, client) = connect(ClientOptions::new([&self.site.nodes[0].address]));
-        wait_newest(&runtime, &client);
         for first_row in 1..=files as u64 {
             let position = client.new_feed(0, first_row);
             runtime.block_on(client.keep_feed_position(&position, LONG)).expect("a position");

@@ -1,7 +1,7 @@
 //! Two commands feed the same file. One stands still while the other runs.
 
 use crate::access::options;
-use crate::lanes::{connect, trade, wait_newest};
+use crate::lanes::{connect, trade};
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 use tokio::runtime::Runtime;
@@ -33,7 +33,6 @@ impl Desk {
     fn new() -> Self {
         let site = Site::small(1).started();
         let (runtime, client) = connect(options(&site, ""));
-        wait_newest(&runtime, &client);
         Self { client, gauges: Gauges::default(), runtime, site }
     }
 

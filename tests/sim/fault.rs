@@ -156,8 +156,6 @@ pub enum Fault {
         /// Time until the node returns.
         down_ns: u64,
     },
-    /// The cluster gets the newest version.
-    Upgrade,
     /// The first symbol gets its id.
     Intern,
     /// Something that needs journals.

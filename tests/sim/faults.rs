@@ -7,7 +7,6 @@ use super::transport::Party;
 use super::world::World;
 use zepto_cluster::topology::{Balancing, Command};
 use zepto_core::NodeId;
-use zepto_core::version::Version;
 use zepto_shard::ShardCommand;
 
 /// Ticks that each producer sends after the faults.
@@ -77,7 +76,6 @@ impl World {
             Fault::Refeed { producer } => self.refeed(producer),
             Fault::Snapshot { within_ns } => drop(self.begin_snapshot(within_ns / 1_000_000)),
             Fault::CancelSnapshot => self.cancel_snapshot(),
-            Fault::Upgrade => self.commit(&Command::Upgrade { version: Version::NEWEST }),
             Fault::Intern => self.commit(&Command::Intern { names: vec!["A".into()] }),
             Fault::Journal(fault) => self.inject_into_journals(fault),
             Fault::Sever { .. } if self.rng.chance(500_000) => self.sever_next_backfill = true,

@@ -11,9 +11,6 @@ use zepto_core::{NodeId, PartitionId};
 impl World {
     /// Lets the leader decide about jobs.
     pub(super) fn run_planner(&mut self) {
-        if self.log.jobs().is_none() {
-            return;
-        }
         let bytes = &self.partition_bytes();
         let inputs =
             Inputs { bytes, ..Inputs::of(self.log.topology(), 1 + self.now() / 1_000_000) };
@@ -69,7 +66,7 @@ impl World {
 
     /// An operator cancels the newest job, or undoes it.
     pub(super) fn end_newest_job(&mut self, undoes: bool) {
-        let Some(jobs) = self.log.jobs() else { return };
+        let jobs = self.log.jobs();
         let Some(job) = jobs.iter().next_back() else { return };
         if !undoes {
             return self.propose(Command::CancelJob { job: job.id, at_ms: 1 });

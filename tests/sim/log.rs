@@ -43,9 +43,7 @@ impl Log {
         } else {
             Command::Bootstrap { cluster: 1, bits, copies: copies as u8 }
         });
-        while log.version() < plan.version {
-            log.commit(&Command::Upgrade { version: log.version().next() });
-        }
+        log.commit(&Command::Upgrade { version: Version::NEWEST });
         for node in 1..=nodes {
             log.commit(&join(node, Incarnation(1), shards));
             log.commit(&Command::Activate { node: NodeId(node), incarnation: Incarnation(1) });
@@ -126,9 +124,9 @@ impl Log {
         self.topology.balancing
     }
 
-    /// The jobs; `None` if the cluster has a version without them.
-    pub fn jobs(&self) -> Option<Arc<Jobs>> {
-        (self.version() >= Version::JOBS).then(|| Arc::clone(&self.topology.jobs))
+    /// The jobs.
+    pub fn jobs(&self) -> Arc<Jobs> {
+        Arc::clone(&self.topology.jobs)
     }
 
     /// The snapshots that the log knows.

@@ -6,7 +6,6 @@ use super::focus::Focus;
 use super::journals::plan::JournalPlan;
 use super::rng::Rng;
 use super::transport::Latency;
-use zepto_core::version::Version;
 use zepto_store::Retention;
 
 pub(super) const US: u64 = 1_000;
@@ -49,10 +48,8 @@ pub struct Plan {
     pub shards: u16,
     /// Partitions that an owner gives away at a time.
     pub switches_max: usize,
-    /// Nodes start with an older program, and return with a newer one.
+    /// Nodes return with a later program, which knows one more cluster version.
     pub upgrades: bool,
-    /// The cluster version at the start.
-    pub version: Version,
     /// No symbol has an id before [`Fault::Intern`].
     pub is_blank: bool,
     /// Copies lose their lanes while they become in sync.
@@ -138,15 +135,6 @@ impl Plan {
             shards,
             switches_max: if focus == Focus::Drains { 1 } else { usize::MAX },
             upgrades: focus == Focus::Stops,
-            version: match focus {
-                Focus::Drains | Focus::Jobs | Focus::Snapshots | Focus::Threads | Focus::Disks => {
-                    Version::NEWEST
-                }
-                Focus::Stops => Version::FIRST,
-                // Half of the clusters still have the first version.
-                _ if heal_ns.is_multiple_of(2) => Version::NEWEST,
-                _ => Version::FIRST,
-            },
             is_blank: false,
             breaks_admissions: focus == Focus::Admissions,
             has_snapshots: matches!(focus, Focus::Snapshots | Focus::Disks),
@@ -200,11 +188,10 @@ impl Plan {
 
     /// Whether owners ask their replicas for room. Only small stores can be full.
     pub fn asks_for_room(&self) -> bool {
-        self.store_bytes < 1 << 20 && self.version >= Version::RETURNS
+        self.store_bytes < 1 << 20
     }
 
-    /// Draws the plan of another focus, in a new cluster. A third of them begin with backfills,
-    /// because they get the version for blank clusters late.
+    /// Draws the plan of another focus, in a new cluster.
     fn draw_blank(rng: &mut Rng) -> Self {
         use Focus::{Drains, Failover, Jobs, Journals, Mixed, Moves, OneCopy, Readers, Views};
         let focuses = [Drains, Failover, Jobs, Journals, Mixed, Moves, OneCopy, Readers, Views];
@@ -212,13 +199,9 @@ impl Plan {
         if rng.chance(600_000) {
             plan.add_journals(rng);
         }
-        (plan.is_blank, plan.version) = (true, Version::NEWEST);
+        plan.is_blank = true;
         let intern_ns = rng.log_within(MS, plan.heal_ns - MS);
         plan.faults.push((intern_ns, Fault::Intern));
-        if rng.chance(330_000) {
-            plan.version = Version::LARGE;
-            plan.faults.push((rng.below(intern_ns), Fault::Upgrade));
-        }
         plan.faults.sort_by_key(|(at, _)| *at);
         // Real producers need an id. Earlier ticks make up for the few views that are late enough.
         for producer in plan.producers.iter_mut().filter(|_| rng.chance(500_000)) {
@@ -231,7 +214,7 @@ impl Plan {
     fn draw_nights(&mut self, rng: &mut Rng) {
         self.copies = *rng.pick(&[1, 1, 2, 2, 3]);
         self.nodes = rng.within(self.copies as u64, 5) as u32;
-        (self.shards, self.version) = (*rng.pick(&[1, 1, 2]), Version::NEWEST);
+        self.shards = *rng.pick(&[1, 1, 2]);
         self.has_snapshots = rng.chance(300_000);
         self.message_ns_max = rng.log_within(50 * US, 2 * MS);
         for producer in &mut self.producers {

@@ -39,12 +39,11 @@ impl World {
         self.compare(node);
         let jobs = self.log.jobs();
         let balancing = self.log.balancing();
-        let version = self.log.version();
         let Some(process) = &self.machines[node].process else { return };
         changes.extend(process.comparisons.changes());
         let compared = process.comparisons.equal().clone();
-        let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms: now / 1_000_000 };
-        let look = Look { found: &changes, guide, compared: &compared, version };
+        let guide = Guide { balancing, jobs: &jobs, now_ms: now / 1_000_000 };
+        let look = Look { found: &changes, guide, compared: &compared };
         self.step_controller(node, ControllerEvent::Look(&look));
         let pause = self.rng.within(200_000, 2_000_000);
         let lull = self.lull();

@@ -191,7 +191,7 @@ impl World {
         if !self.has_recovered() {
             stuck.push(format!("not recovered: {:?}", self.log.placement().assignments));
             let jobs = self.log.jobs();
-            let open = jobs.iter().flat_map(|jobs| jobs.open().map(|(_, one)| format!("{one:?}")));
+            let open = jobs.open().map(|(_, one)| format!("{one:?}"));
             stuck.push(format!("open moves {:?}", open.collect::<Vec<_>>()));
             for machine in &self.machines {
                 if let Some(process) = &machine.process {

@@ -6,6 +6,9 @@ use zepto_cluster::controllers::upgrade::{Upgrade, upgrade};
 use zepto_cluster::topology::{Command, Member};
 use zepto_core::version::Version;
 
+/// The version that the program of the next release knows.
+const LATER: Version = Version(Version::NEWEST.0 + 1);
+
 impl World {
     /// Chooses the program of a node that is about to start.
     pub(super) fn install(&mut self, node: usize) {
@@ -13,9 +16,9 @@ impl World {
             return;
         }
         let mut others = self.machines.iter().enumerate().filter(|(other, _)| *other != node);
-        let is_upgrading = others.any(|(_, machine)| machine.program == Version::FIRST);
+        let is_upgrading = others.any(|(_, machine)| machine.program == Version::NEWEST);
         let goes_back = is_upgrading && self.rng.chance(300_000);
-        self.machines[node].program = if goes_back { Version::FIRST } else { Version::NEWEST };
+        self.machines[node].program = if goes_back { Version::NEWEST } else { LATER };
     }
 
     /// Proposes the next cluster version once the programs of all members know it.
@@ -25,7 +28,7 @@ impl World {
             machine.holds_memory_of(member.incarnation).then_some(machine.program)
         };
         let version = self.log.version();
-        let next = upgrade(version, Version::NEWEST, self.log.placement(), known);
+        let next = upgrade(version, LATER, self.log.placement(), known);
         if let (true, Upgrade::Ready(version)) = (self.plan.upgrades, next) {
             self.propose(Command::Upgrade { version });
         }

@@ -176,11 +176,9 @@ impl World {
         let network = Network::new(rng.split(), plan.latency, trace);
         let log = Log::new(&plan, &mut rng);
         let exchange = Rc::new(RefCell::new(Exchange::default()));
-        let program =
-            if plan.upgrades { Version::FIRST } else { Version::NEWEST.max(plan.version) };
         let machines = 1..=plan.nodes;
         let machines =
-            machines.map(|id| Machine::new(id, Clock::draw(&mut rng), program)).collect();
+            machines.map(|id| Machine::new(id, Clock::draw(&mut rng), Version::NEWEST)).collect();
         let feeders = plan.producers.iter().zip(0..);
         let feeders = feeders
             .map(|(producer, n)| Feeder::new(n, *producer, plan.bits, &exchange, rng.split()))

@@ -15,7 +15,7 @@ const SYMBOLS: u16 = 3;
 /// The busiest partitions of the cluster, as a table or as JSON.
 ///
 /// # Errors
-/// A member does not answer, or runs an older program.
+/// A member does not answer.
 pub async fn busiest(client: &Client, is_json: bool) -> Result<String, ClientError> {
     let (_, placement) = client.balancing().await?;
     let loads = client.loads(&placement, SYMBOLS).await?;

@@ -7,9 +7,8 @@ use jiff::Timestamp;
 use zepto_client::admin::{Report, Uploads};
 use zepto_client::message::{Emptied, Expiring, Expiry, MemberStatus, SnapshotList, Status};
 use zepto_core::limits::WEIGHT_DEFAULT;
-use zepto_core::version::Version;
 
-use crate::cluster::{ANSWER_WITHIN, ClusterArgs};
+use crate::cluster::ClusterArgs;
 use crate::operate::{history_line, journal_lines, time};
 use crate::{loads, plugin};
 use zepto_console::failure::Failure;
@@ -46,16 +45,14 @@ pub async fn run(StatusArgs { hot, cluster }: StatusArgs) -> Result<(), Failure>
     if hot {
         return format::print(&loads::busiest(client, cluster.json).await.map_err(failed)?);
     }
-    let report = client.report().await.map_err(failed)?;
     if cluster.json {
+        let report = client.report().await.map_err(failed)?;
         let object = serde_json::to_string(&report).map_err(|e| Failure::failed(&doing, e))?;
         return format::print(&format!("{object}\n"));
     }
-    // The rest is shown even if the node cannot tell these.
-    let version = client.cluster_version().await.unwrap_or(Version::FIRST);
-    let snapshots = client.snapshots(ANSWER_WITHIN).await.unwrap_or_default();
+    let (report, snapshots) = client.report_with_snapshots().await.map_err(failed)?;
     let lines = emptied_lines(&report) + &snapshots_line(&snapshots, Timestamp::now());
-    format::print(&text(&report, version, &lines))
+    format::print(&text(&report, &lines))
 }
 
 /// The first lines of `status` and of `member list`, if something is wrong.
@@ -139,7 +136,8 @@ fn expiry_line(Expiry { at_s, kind, name }: &Expiry, now: Timestamp) -> String {
     }
 }
 
-fn text(report: &Report, version: Version, snapshots: &str) -> String {
+fn text(report: &Report, snapshots: &str) -> String {
+    let version = report.cluster_version;
     let status = &report.status;
     let log = if status.leader { ", leads the control log" } else { "" };
     let store = &status.store;
@@ -406,7 +404,7 @@ pub(crate) mod tests {
     }
 
     fn text(status: Status) -> String {
-        super::text(&Report::new(status, Vec::new(), Gaps::default(), &[]), Version::FIRST, "")
+        super::text(&Report::new(status, Vec::new(), Gaps::default(), &[]), "")
     }
 
     #[test]

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use zepto_client::if_supported;
 use zepto_client::scan::{Selection, Symbols};
 use zepto_client::tables::{Fields, TableName, TableRef};
 use zepto_console::failure::Failure;
@@ -168,7 +167,7 @@ async fn show(table: &TableRef, cluster: &ClusterArgs) -> Result<(), Failure> {
     let client = cluster.client()?.within(DECIDE_WITHIN);
     let number = cluster.table(WHAT, table).await?;
     cluster.explain(WHAT, client.check_table(number).await)?;
-    let all = cluster.explain(WHAT, if_supported(client.tables().await))?.unwrap_or_default();
+    let all = cluster.explain(WHAT, client.tables().await)?;
     let name = all.numbered(number).map(|it| &it.name);
     let fields = all.numbered(number).map(|it| it.fields.clone()).unwrap_or_default();
     let (count, unit, more) = if fields.is_empty() {

@@ -13,13 +13,12 @@
 //! * [`departure`]: when a node that is told to stop may exit.
 //! * [`breakdown`]: what a node does when a part of it breaks.
 //! * [`member_settings`]: who decides about the weight and the zone of a member.
-//! * [`compat`]: the rules of earlier releases.
+//! * [`replay`]: the rules by which logs of earlier releases are applied.
 #![forbid(unsafe_code)]
 
 pub mod balance;
 pub mod breakdown;
 pub mod clock;
-pub mod compat;
 pub mod controllers;
 pub mod departure;
 pub mod detect;
@@ -28,6 +27,7 @@ pub mod links;
 pub mod member_settings;
 mod paged;
 pub mod recovery;
+pub mod replay;
 pub mod room;
 pub mod space;
 pub mod topology;

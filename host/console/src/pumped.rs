@@ -31,8 +31,7 @@ pub async fn explain_refusals(
         Err(Failure::Failed(text)) if account.refused.contains_key(&Refusal::UnknownProducer) => {
             Err(Failure::Failed(format!(
                 "{text}; another command with the same input may have taken over; repeat the command \
-                 when that has ended; if a node runs 0.2.0 or earlier, and over a thousand files \
-                 or producers have begun, wait ten minutes first"
+                 when that has ended"
             )))
         }
         Err(Failure::Failed(text)) if account.refused.contains_key(&Refusal::Fenced) => {

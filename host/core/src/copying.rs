@@ -14,7 +14,7 @@ pub enum CopyStage {
     Copying,
     /// The copy has everything, and will soon be in sync.
     Complete,
-    /// The node has no room for it. Only since [`RETURNS`](crate::version::Version::RETURNS).
+    /// The node has no room for it.
     NoRoom,
 }
 

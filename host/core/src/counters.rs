@@ -105,8 +105,6 @@ counters! {
         /// Lanes to replicas that broke; unconfirmed ticks are sent again
         pub broken_lanes: u64 = Counter "zepto_replica_lanes_broken",
         /// Producers that wait, because the shard or their identity has too many
-        // Released programs fix the bytes of this struct, so the number has a request of its own.
-        #[serde(skip)]
         pub waiting_producers: u64 = Gauge "zepto_producers_waiting",
     }
 }

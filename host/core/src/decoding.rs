@@ -1,4 +1,4 @@
-//! Reads postcard, the encoding of control messages and stored records, with errors in plain words.
+//! Reads postcard, the encoding of stored records and of the control log, with errors in plain words.
 //! The library's own errors print as the names of its variants, such as `Pop`.
 
 use core::convert::Infallible;

@@ -50,6 +50,7 @@ pub struct Page {
     /// The sequence at which the next page begins.
     pub to: u64,
     /// The ticks, as chunks.
+    #[serde(with = "serde_bytes")]
     pub chunks: Vec<u8>,
     /// The copy has carried out the deletions up to this index of the log.
     pub deleted: u64,

@@ -12,7 +12,7 @@
 //! * [`extras`], [`sale`], [`counting`]: venues and sale conditions, and how queries count them.
 //! * [`copying`], [`fetch`]: how far copies are, and how they ask each other for ticks.
 //! * [`journaled`], [`snapshots`], [`feeds`]: records that files and the control log share.
-//! * [`decoding`]: reads such records, and messages.
+//! * [`decoding`], [`packed`]: read such records, and put long lists of them into messages.
 //! * [`heartbeat`], [`progress`]: how a node shows that it is alive.
 //! * [`size`], [`text`], [`refusals`]: sizes and numbers as text, and counts of refusals.
 #![forbid(unsafe_code)]
@@ -37,6 +37,7 @@ pub mod journaled;
 pub mod kinds;
 pub mod limits;
 pub mod lock;
+pub mod packed;
 pub mod partitions;
 pub mod progress;
 pub mod refusals;

@@ -82,12 +82,8 @@ pub const WEIGHT_MAX: u16 = 1000;
 
 /// Symbols of a cluster, over all tables: ten times those of all US options on one day.
 pub const SYMBOLS_MAX: u32 = 1 << 24;
-/// The same in a cluster older than [`Version::EXCHANGE_NAMES`](crate::version::Version).
-pub const OLD_SYMBOLS_MAX: u32 = 1 << 20;
 /// Bytes of one symbol name: those of the longest one that a Databento file has room for.
 pub const SYMBOL_NAME_BYTES_MAX: usize = 70;
-/// The same in a cluster older than [`Version::EXCHANGE_NAMES`](crate::version::Version).
-pub const OLD_SYMBOL_NAME_BYTES_MAX: usize = 64;
 /// Names in one request for symbol ids.
 pub const INTERN_BATCH_MAX: usize = 4096;
 /// Tables (namespaces of symbols).

@@ -1,16 +1,14 @@
 //! Counts how often ticks were refused for each reason.
 //!
-//! The counts are plain numbers, so only one thread may change them. In JSON they are a map without
-//! the reasons that never occurred, on the wire an array. A reason of a later version counts as
-//! `Other`.
+//! The counts are plain numbers, so only one thread may change them. In JSON and in messages they are
+//! a map without the reasons that never occurred. A reason of a later version counts as `Other`.
 
-use serde::de::{self, MapAccess, SeqAccess, Visitor};
-use serde::ser::{SerializeMap, SerializeTuple};
+use serde::de::{MapAccess, Visitor};
+use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zepto_abi::Refusal;
 
-/// The reasons that have a counter of their own; all others share one. Released messages fix the
-/// number of counters.
+/// The reasons that have a counter of their own; all others share one.
 const COUNTED: &[Refusal] = Refusal::ALL.split_at(15).0;
 const PLACES: usize = COUNTED.len() + 1;
 /// The name of the last place.
@@ -89,13 +87,6 @@ impl Refusals {
 
 impl Serialize for Refusals {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if !serializer.is_human_readable() {
-            let mut row = serializer.serialize_tuple(PLACES)?;
-            for count in &self.0 {
-                row.serialize_element(count)?;
-            }
-            return row.end();
-        }
         let mut map = serializer.serialize_map(None)?;
         for (name, count) in self.iter().filter(|(_, count)| *count > 0) {
             map.serialize_entry(&name, &count)?;
@@ -106,11 +97,7 @@ impl Serialize for Refusals {
 
 impl<'de> Deserialize<'de> for Refusals {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        if deserializer.is_human_readable() {
-            deserializer.deserialize_map(Counts)
-        } else {
-            deserializer.deserialize_tuple(PLACES, Counts)
-        }
+        deserializer.deserialize_map(Counts)
     }
 }
 
@@ -123,20 +110,12 @@ impl<'de> Visitor<'de> for Counts {
         f.write_str("counts by reason of refusal")
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut row: A) -> Result<Refusals, A::Error> {
-        let mut counts = [0; PLACES];
-        for (place, count) in counts.iter_mut().enumerate() {
-            let next = row.next_element()?;
-            *count = next.ok_or_else(|| de::Error::invalid_length(place, &self))?;
-        }
-        Ok(Refusals(counts))
-    }
-
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Refusals, A::Error> {
         let mut refusals = Refusals::default();
         while let Some((name, count)) = map.next_entry::<String, u64>()? {
             let place = (0..PLACES).find(|place| name_of(*place) == name);
-            refusals.0[place.unwrap_or(PLACES - 1)] += count;
+            let sum = &mut refusals.0[place.unwrap_or(PLACES - 1)];
+            *sum = sum.saturating_add(count);
         }
         Ok(refusals)
     }

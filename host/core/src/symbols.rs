@@ -2,10 +2,7 @@
 //!
 //! A name costs its bytes, four for the place where it ends, and about eight to find its id.
 
-use crate::limits::{
-    OLD_SYMBOL_NAME_BYTES_MAX, OLD_SYMBOLS_MAX, SYMBOL_NAME_BYTES_MAX, SYMBOLS_MAX,
-};
-use crate::version::Version;
+use crate::limits::{SYMBOL_NAME_BYTES_MAX, SYMBOLS_MAX};
 use core::hash::BuildHasher;
 use hashbrown::HashTable;
 
@@ -51,14 +48,6 @@ pub enum SymbolError {
          neither begins nor ends with a space"
     )]
     Character,
-    /// Members with older programs would refuse the name: it has spaces, is too long for them, or
-    /// is one too many.
-    #[error(
-        "the name needs version {needed} of the cluster, which has version {0} until the last node runs \
-         a newer program",
-        needed = Version::EXCHANGE_NAMES
-    )]
-    Version(Version),
     /// All ids are issued.
     #[error(
         "the cluster has {SYMBOLS_MAX} symbols, the maximum; these still work, others need another \
@@ -102,33 +91,15 @@ impl Symbols {
         Ok(())
     }
 
-    /// The id of a name, or `None` if the name is new and a cluster of this version can issue an id
-    /// for it. The answer is the same on all members, whatever programs they run.
+    /// The id of a name, or `None` if the name is new and can get one.
     ///
     /// # Errors
-    /// The name is not a valid symbol in such a cluster, or all ids are issued.
-    pub fn find(&self, name: &str, version: Version) -> Result<Option<u32>, SymbolError> {
-        Self::check_in(name, version)?;
-        let id = self.id(name);
-        let is_old = !version.has_exchange_names();
-        match id {
-            None if self.len() >= SYMBOLS_MAX => Err(SymbolError::Full),
-            None if is_old && self.len() >= OLD_SYMBOLS_MAX => Err(SymbolError::Version(version)),
-            id => Ok(id),
-        }
-    }
-
-    /// Checks whether a name is a valid symbol in a cluster of this version.
-    ///
-    /// # Errors
-    /// The rule that the name breaks.
-    pub fn check_in(name: &str, version: Version) -> Result<(), SymbolError> {
+    /// The name is not a valid symbol, or all ids are issued.
+    pub fn find(&self, name: &str) -> Result<Option<u32>, SymbolError> {
         Self::check(name)?;
-        let is_old = || name.len() <= OLD_SYMBOL_NAME_BYTES_MAX && !name.contains(' ');
-        if version.has_exchange_names() || is_old() {
-            Ok(())
-        } else {
-            Err(SymbolError::Version(version))
+        match self.id(name) {
+            None if self.len() >= SYMBOLS_MAX => Err(SymbolError::Full),
+            id => Ok(id),
         }
     }
 
@@ -175,12 +146,12 @@ impl Symbols {
         }
     }
 
-    /// The id of a name, in a cluster of this version. A new name gets the next id.
+    /// The id of a name. A new name gets the next id.
     ///
     /// # Errors
     /// As for [`Self::find`]. Nothing changes.
-    pub fn intern(&mut self, name: &str, version: Version) -> Result<u32, SymbolError> {
-        if let Some(id) = self.find(name, version)? {
+    pub fn intern(&mut self, name: &str) -> Result<u32, SymbolError> {
+        if let Some(id) = self.find(name)? {
             return Ok(id);
         }
         let id = self.len();
@@ -207,17 +178,14 @@ fn part(hash: u64) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proptest::prelude::*;
-
-    const NEWEST: Version = Version::NEWEST;
 
     #[test]
     fn ids_are_dense_and_stable() {
         let mut symbols = Symbols::default();
         for i in 0..5000u32 {
-            assert_eq!(symbols.intern(&format!("S{i}"), NEWEST), Ok(i));
+            assert_eq!(symbols.intern(&format!("S{i}")), Ok(i));
         }
-        assert_eq!(symbols.intern("S77", NEWEST), Ok(77));
+        assert_eq!(symbols.intern("S77"), Ok(77));
         assert_eq!(symbols.id("S4999"), Some(4999));
         assert_eq!(symbols.id("absent"), None);
         assert_eq!((symbols.name(0), symbols.name(4999)), (Some("S0"), Some("S4999")));
@@ -228,7 +196,7 @@ mod tests {
     fn new_clusters_issue_no_zero() {
         let mut symbols = Symbols::from_one();
         assert_eq!((symbols.count(), symbols.name(0), symbols.id("")), (0, None, None));
-        assert_eq!(symbols.intern("A", NEWEST), Ok(1));
+        assert_eq!(symbols.intern("A"), Ok(1));
         assert_eq!((symbols.count(), symbols.name(1), symbols.name(0)), (1, Some("A"), None));
     }
 
@@ -253,7 +221,7 @@ mod tests {
         let mut symbols = Symbols::default();
         for name in ["", &"x".repeat(71)] {
             let error = SymbolError::Length(name.len());
-            assert_eq!(symbols.intern(name, NEWEST), Err(error));
+            assert_eq!(symbols.intern(name), Err(error));
         }
         for name in [
             " ",
@@ -270,41 +238,8 @@ mod tests {
             "A\u{2028}B",
             "A\u{3000}B",
         ] {
-            assert_eq!(symbols.intern(name, NEWEST), Err(SymbolError::Character), "{name:?}");
+            assert_eq!(symbols.intern(name), Err(SymbolError::Character), "{name:?}");
         }
         assert!(symbols.is_empty());
-    }
-
-    /// What the first release does with a name, from its source.
-    fn is_valid_in_first_release(name: &str) -> bool {
-        let is_bad = |c: char| c.is_whitespace() || c.is_control() || c == ',';
-        (1..=64).contains(&name.len()) && !name.chars().any(is_bad)
-    }
-
-    proptest! {
-        #[test]
-        fn old_clusters_take_the_same_names(
-            name in prop_oneof!["[ -~\t\u{a0}]{0,12}", "[A-Z ]{60,72}", any::<String>()],
-        ) {
-            let newest = Symbols::check_in(&name, NEWEST);
-            prop_assert_eq!(newest, Symbols::check(&name));
-            for version in [Version::FIRST, Version::IN_LOG] {
-                let old = Symbols::check_in(&name, version);
-                prop_assert_eq!(old.is_ok(), is_valid_in_first_release(&name));
-                prop_assert!(newest.is_ok() || old == newest);
-            }
-        }
-    }
-
-    #[test]
-    fn full_table_still_knows_its_names() {
-        let mut symbols = Symbols::default();
-        for i in 0..OLD_SYMBOLS_MAX {
-            assert_eq!(symbols.intern(&i.to_string(), Version::IN_LOG), Ok(i));
-        }
-        let full = Err(SymbolError::Version(Version::IN_LOG));
-        assert_eq!(symbols.intern("more", Version::IN_LOG), full);
-        assert_eq!(symbols.intern("77", Version::IN_LOG), Ok(77));
-        assert_eq!(symbols.intern("more", NEWEST), Ok(OLD_SYMBOLS_MAX), "there is more room now");
     }
 }

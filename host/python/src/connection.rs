@@ -26,8 +26,6 @@ const DELETE_WITHIN: Duration = Duration::from_secs(60);
 /// A connect that fails sooner than this is not retried: the address has no node, and is probably
 /// wrong.
 const SILENT_AFTER: Duration = Duration::from_secs(1);
-/// Time for a cluster to reach its version, after it was founded or upgraded.
-const RAISED_WITHIN: Duration = Duration::from_secs(3);
 
 #[pyclass(frozen)]
 pub(crate) struct Connection {
@@ -92,22 +90,6 @@ impl Connection {
     /// Waits until a node answers, before a call that must not be repeated.
     pub(crate) fn reach(&self, py: Python<'_>) -> PyResult<()> {
         self.ask(py, Client::cluster_version).map(drop)
-    }
-
-    /// For `once=True`: fails if the cluster is too old to keep feed positions, and would store a
-    /// repeated frame twice. One check is enough, because the version of a cluster only rises.
-    pub(crate) fn check_remembers(&self, py: Python<'_>) -> PyResult<()> {
-        let check = async |client: &Client| match client.cluster_version().await? {
-            version if version >= Version::FEED_POSITIONS => Ok(()),
-            _ => Err(ClientError::Unsupported(
-                "once=True needs nodes that remember frames; upgrade all nodes, or leave it out; \
-                 nothing was written"
-                    .into(),
-            )),
-        };
-        let is_old = |error: &_| matches!(error, ClientError::Unsupported(_));
-        let within = self.timeout.min(RAISED_WITHIN);
-        self.ask(py, |client| retry(within, is_old, move || check(client)))
     }
 }
 
@@ -188,10 +170,10 @@ impl Connection {
         self.ask(py, |client| client.table_number(&table))
     }
 
-    /// The tables that a node knows, also without a leader; none in an older cluster.
+    /// The tables that a node knows, also without a leader.
     fn tables_at_node(&self, py: Python<'_>) -> PyResult<String> {
-        let all = self.ask(py, async |client| if_supported(client.tables_at_node().await))?;
-        serde_json::to_string(&all.unwrap_or_default()).map_err(failed)
+        let all = self.ask(py, Client::tables_at_node)?;
+        serde_json::to_string(&all).map_err(failed)
     }
 
     /// The definition of a table, if it has fields.

@@ -199,9 +199,6 @@ impl Writing {
         let mut write = settings.write_plan(|label| Column::Named(label.into()))?;
         write.plan.choices.is_once = true;
         write.plan.counts_rest = true;
-        if settings.once {
-            connection.check_remembers(py)?;
-        }
         Self::begin(py, connection, write, move |plan, shared| {
             let schema = table.0.schema();
             let batches = table.0.collect::<Result<_, _>>();

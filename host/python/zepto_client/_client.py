@@ -128,7 +128,6 @@ class Client:
 
         Raises:
             InputError: a row is malformed or would need a guess. No row was written.
-            UnsupportedError: a node is too old for `once`. No row was written.
             WriteError: the cluster has not taken all rows; its `written` has the counts.
 
         >>> frame = pandas.DataFrame({"when": ["2024-07-01 09:30"], "px": [0.1 + 0.2], "qty": [5]})

@@ -4,7 +4,6 @@ use zepto_core::Tick;
 use zepto_core::fields::Fields;
 use zepto_core::limits::TRANSFORM_OUTPUT_TICKS_MAX;
 use zepto_core::symbols::{SymbolError, Symbols};
-use zepto_core::version::Version;
 use zepto_market::plugin::{Stored, Unfit};
 use zepto_market::{Extras, word};
 use zepto_message::{self as message, Batch, Malformed, MalformedTick};
@@ -176,8 +175,6 @@ impl Output {
         let refused =
             |why| OutputError::Symbol { name: name[..name.len().min(NAME_SHOWN)].into(), why };
         let text = str::from_utf8(name).map_err(|_| refused(SymbolError::Character))?;
-        self.symbols
-            .id(text)
-            .map_or_else(|| self.symbols.intern(text, Version::EXCHANGE_NAMES).map_err(refused), Ok)
+        self.symbols.id(text).map_or_else(|| self.symbols.intern(text).map_err(refused), Ok)
     }
 }

@@ -95,7 +95,7 @@ fn offer(holed: Vec<HoledCopy>) -> Command {
         |id| OfferedCopy { partition: PartitionId(id), base_epoch: Epoch(4), end: 9, settled: 5 };
     let incarnations = vec![record(1, Condition::Short), record(2, Condition::Whole)];
     let offer = Offer { incarnations, copies: vec![copy(3), copy(4)] };
-    let step = JournalStep::offering(NodeId(1), Incarnation(2), offer, holed, Version::NEWEST);
+    let step = JournalStep::offering(NodeId(1), Incarnation(2), offer, holed);
     Command::Journal(Box::new(step))
 }
 

@@ -47,7 +47,8 @@ fn seeds() -> Vec<Vec<u8>> {
     };
     let hello = Hello { extra: vec![5; 100], ..Hello::new(node.clone()) };
     let welcome = Welcome { identity: node, extra: Vec::new() };
-    let accepted = HelloReply::Accepted { protocol: 1, requests_max: 256, welcome };
+    let accepted =
+        HelloReply::Accepted { protocol: zepto_rpc::release::PROTOCOL, requests_max: 256, welcome };
     let refused = HelloReply::refused(HelloRefusal::Cluster, "this is another cluster");
     let hellos = [Hello::new(Identity::client("feed")).encode(), hello.encode()];
     let all = hellos.into_iter().chain([accepted.encode(), refused.encode()]);

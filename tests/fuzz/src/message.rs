@@ -7,8 +7,8 @@ use core::fmt::Debug;
 use zepto_client::message::{
     Answer, AnswerBody, BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, CutRequest,
     DeleteRequest, Deleted, DeployRequest, Figure, JoinRequest, JournalState, JournalStatus,
-    LaneOffer, LanePurpose, LaneRequest, Missing, ModulePart, Operation, PartialResult,
-    PartitionCut, Query, QueryKind, Questions, ReadAnswer, ReadRequest, Request, Response,
+    LanePurpose, LaneRequest, Missing, ModulePart, Operation, PartialResult, PartitionCut,
+    PlacementRequest, Query, QueryKind, Questions, ReadAnswer, ReadRequest, Request, Response,
     SecondCluster, SeriesAtCut, SeriesQuery, SubQuery, SubscribeRequest, decode, encode,
     partition_of,
 };
@@ -20,7 +20,9 @@ use zepto_core::extras::Venue;
 use zepto_core::partitions::Partitions;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_store::query::{Aggregate, Edge, KindSet, Position, Summary, TimeRange};
-use zepto_store::reading::{BookImage, BookQuestion, BookStart, End, Question, StepError, Wanted};
+use zepto_store::reading::{
+    BookImage, BookQuestion, BookStart, End, Page, Question, StepError, Wanted,
+};
 
 use crate::Target;
 
@@ -36,6 +38,9 @@ pub fn run(input: &[u8]) {
         *version = zepto_client::message::VERSION;
     }
     round_trip::<LaneRequest>(&input);
+    if let Ok(request) = Request::decode(&input) {
+        assert_eq!(decode(&input), Ok(request), "a node takes only what it understands");
+    }
     if let Some(Request::SubQuery(part)) = round_trip::<Request>(&input) {
         partition_of(&part, 12);
     }
@@ -82,12 +87,12 @@ fn requests() -> Vec<Request> {
     let mut requests = vec![
         Request::Ping,
         Request::Status,
-        Request::Commit,
+        Request::Report { with_snapshots: true },
         Request::Activity,
-        Request::Placement { after: 7, wait_ms: 1000 },
+        Request::Placement(PlacementRequest { after: 7, wait_ms: 1000, forks: 1 }),
         Request::Intern { names: vec!["A".into(), "spot:BTCUSDT".into()] },
         Request::Query(Query { ask: QueryKind::Summary, partial: true }),
-        Request::SubQuery(SubQuery::Summary { ownership: 5 }),
+        Request::SubQuery(SubQuery::Summary { ownership: 5, is_partial: true }),
         Request::Leader,
         Request::KeepFeedPosition(crate::entry::feed_position()),
         Request::Balance,
@@ -107,29 +112,15 @@ fn requests() -> Vec<Request> {
             slots: 64,
             purpose: LanePurpose::Replica { owner: NodeId(1), incarnation },
         }),
-        Request::OfferLane(LaneOffer {
-            lane: LaneRequest {
-                node,
-                incarnation,
-                shard: 0,
-                slots: 1024,
-                purpose: LanePurpose::Replica { owner: NodeId(1), incarnation },
-            },
-            nonce: 1 << 100,
-            address: vec![7; 200],
-        }),
         Request::Operate(Operation::Drain { node: "a".into() }),
         Request::Operate(Operation::Pin { table: 1, symbol: "A".into(), node: "b".into() }),
         Request::Operate(Operation::Weight { node: "a".into(), weight: 300 }),
         Request::Operate(Operation::Recover { partitions: 300 }),
         Request::Operate(Operation::CancelDrain { node: "a".into() }),
         Request::Gaps { series: Some((0, "a".into())) },
-        Request::PlacementNews { after: 7, wait_ms: 100 },
-        Request::News(zepto_client::message::NewsRequest { after: 7, wait_ms: 100, forks: 1 }),
         Request::Retention,
         Request::Operate(Operation::JournalOn),
         Request::Journal,
-        Request::SecondCluster,
         Request::NoteSecondCluster(Box::new(SecondCluster {
             node: "a".into(),
             address: "h:1".into(),
@@ -180,6 +171,7 @@ fn requests() -> Vec<Request> {
             zone: "z".into(),
             cluster: Some(1 << 100),
             voter: u64::MAX,
+            knows: zepto_core::version::Version::NEWEST,
         }),
     ];
     for of in series_queries() {
@@ -188,7 +180,8 @@ fn requests() -> Vec<Request> {
         let part = SubQuery::Series { table: 1, symbol: 2, epoch: Epoch(3), range, of };
         requests.push(Request::SubQuery(part));
     }
-    requests.push(Request::ReadAt(node, ReadRequest::Ends(Partitions::all(16))));
+    let ends = ReadRequest::Ends { partitions: Partitions::all(16), is_partial: false };
+    requests.push(Request::ReadAt(node, ends));
     let reads = BundledReads::AtCut(Questions {
         first: vec![image_question()],
         then: Some(image_question()),
@@ -232,11 +225,12 @@ fn read_requests() -> [ReadRequest; 5] {
 fn read_answers() -> [ReadAnswer; 8] {
     let end = End { partition: PartitionId(3), life: Epoch(3), sequence: 1 << 40 };
     let image = Some(BookImage { to_ns: 300, bytes: vec![1, 2] });
+    let book = Some(BookStart { kind: 2, first_ns: 7, image });
     [
         ReadAnswer::Ends { index: 300, ends: vec![end; 2] },
         ReadAnswer::Step(Ok(Box::new(crate::reading::steps().remove(0).1))),
         ReadAnswer::Step(Err(StepError::Moved(end.partition))),
-        ReadAnswer::Book(Box::default(), BookStart { kind: 2, first_ns: 7, image }),
+        ReadAnswer::Step(Ok(Box::new(Page { book, ..Page::default() }))),
         ReadAnswer::Subscribe,
         ReadAnswer::Find(vec![Some(300), None]),
         ReadAnswer::Names(vec![Some("A".into()), None]),
@@ -281,7 +275,6 @@ fn responses() -> Vec<Response> {
         Response::Cut(vec![PartitionCut { partition: PartitionId(3), end: 1 << 40, selected }]),
         Response::Interned { ids: vec![1, 2, 300] },
         Response::OpenLane { socket: "zepto".into(), nonce: 1 << 90 },
-        Response::OfferLane { address: vec![8; 200] },
         Response::Joined { node, cluster: 7, index: 8 },
         Response::Leader { address: Some("h:1".into()) },
         Response::FeedPositions { positions: vec![crate::entry::feed_position(); 2], index: 9 },

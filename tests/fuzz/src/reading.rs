@@ -117,8 +117,8 @@ pub(crate) fn steps() -> Vec<(Step, Page)> {
     let mut steps = Vec::new();
     for wanted in [
         Wanted::Ticks(ColumnSet::ALL),
-        Wanted::Last,
-        Wanted::Summaries,
+        Wanted::Last(Default::default()),
+        Wanted::Summaries(Default::default()),
         Wanted::PresentSummaries,
         Wanted::Count,
         Wanted::Spans,

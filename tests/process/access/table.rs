@@ -20,11 +20,10 @@ use zepto_tests::harness::{SOON, Site, eventually};
 
 /// The requests that each role adds to those of the one before.
 const TABLE: [&str; 6] = [
-    "Ping Leader Version Status Commit SecondCluster Recovery Placement PlacementNews Gaps Emptied \
-     Retention Journal History.Status Balance Jobs Outlook Plugins Loads Snapshot.List Whoami \
-     Activity News WaitingProducers History.Space Links Notices Clients",
-    "Query Intern Deletions DeletionsAfter Gaps.OfSeries Read.Ends Read.PartialEnds Read.Step \
-     Read.Subscribe Read.Find Read.Names Read.List ReadAt Mixtures Bundle Tables",
+    "Ping Leader Version Status Report Recovery Placement Gaps Retention Journal History.Status \
+     Balance Jobs Outlook Plugins Loads Snapshot.List Whoami Activity History.Space Links Clients",
+    "Query Intern Deletions DeletionsAfter Gaps.OfSeries Read.Ends Read.Step Read.Subscribe \
+     Read.Find Read.Names Read.List ReadAt Mixtures Bundle Tables",
     "FeedPositions KeepFeedPosition Sync Writers Writer ProducerNames OpenLane.Producer \
      OpenLane.SyncedProducer NoteMixtures",
     "Delete DeleteBelow DecideAlone Verify MakePlan History.Keep History.Discard Deploy.Report \
@@ -35,11 +34,10 @@ const TABLE: [&str; 6] = [
      Operate.ClearLosses Operate.NoteRestore Operate.HistoryOn Writer.HandOver \
      Operate.DefineTable",
     "Plugin.Reload Plugin.Confirm Deploy.Upload Deploy.Begin Operate.SnapshotElsewhere",
-    "Bootstrap Join Consensus HashAt SilenceOf SubQuery RestrictedStep OfferLane Copies SyncNode \
+    "Bootstrap Join Consensus HashAt SilenceOf SubQuery RestrictedStep Notices Copies SyncNode \
      Cut Fetch Contents NoteSecondCluster History.Tables Deploy.Fetch OpenLane.Replica \
      Operate.NoteFork ReadAt.Subscribe Snapshot.Part Snapshot.Prepare Snapshot.Ends Snapshot.Write \
-     Snapshot.Files Snapshot.Seal Snapshot.Stored Snapshot.Offers Snapshot.Folder Snapshot.Parts \
-     ProducerNumbers",
+     Snapshot.Files Snapshot.Seal Snapshot.Folder Snapshot.Parts ProducerNumbers",
 ];
 
 fn row_of(request: &Request) -> String {

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::process::Command;
 use tokio::runtime::Runtime;
 use zepto_client::ask_once;
+use zepto_client::message::PlacementRequest;
 use zepto_client::message::Request;
 use zepto_tests::harness::cluster::wait_balanced;
 use zepto_tests::harness::host::arguments;
@@ -55,7 +56,8 @@ fn replace_node_with_full_disk(leads: bool) {
     // A request that would keep the node for a long time.
     let runtime = Runtime::new().expect("a runtime");
     let address = full.address.clone();
-    let wait = Request::Placement { after: u64::MAX, wait_ms: u32::MAX };
+    let wait =
+        Request::Placement(PlacementRequest { after: u64::MAX, wait_ms: u32::MAX, forks: 0 });
     runtime.spawn(async move { ask_once(&address, None, &wait, LONG).await });
     fill_disk(&full);
     // This makes the log write. The command may fail: a leader that cannot write does not answer.

@@ -4,7 +4,7 @@ use super::{
     SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, first_rows, interrupt, journal,
     journaled, kill_all, stalled_feed, wait_checkpoint,
 };
-use crate::lanes::{connect, wait_newest};
+use crate::lanes::connect;
 use core::time::Duration;
 use rustix::process::Signal;
 use zepto_client::ClientOptions;
@@ -185,7 +185,6 @@ fn new_cluster_fills_no_copy_and_outlasts_kills_before_its_first_tick() {
     site.start([0]);
     site.until("the founder answers", |site| site.status(0));
     let (runtime, client) = connect(ClientOptions::new([&site.nodes[0].address]));
-    wait_newest(&runtime, &client);
     site.start(site.all());
     site.wait_calm();
     for node in site.all() {

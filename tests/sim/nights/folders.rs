@@ -157,7 +157,6 @@ impl World {
             stop: None,
             partitions: rows.keys().copied().collect(),
             of: manifest.partitions,
-            feeds: Vec::new(),
         };
         let ticks = manifest.ticks;
         let is_scheduled = manifest.scheduled;

@@ -22,7 +22,6 @@ use scans::Scanning;
 use std::sync::Arc;
 use subscribers::Subscribing;
 use zepto_cluster::view::View;
-use zepto_core::version::Version;
 use zepto_core::{Kind, NodeId, PartitionId};
 use zepto_store::query::{KindSet, TimeRange};
 
@@ -81,7 +80,7 @@ impl Plan {
     pub(super) fn draw_reading(rng: &mut Rng) -> Self {
         let focus = *rng.pick(FOCUSES);
         let mut plan = Self::draw(focus, rng);
-        (plan.version, plan.upgrades, plan.has_programs) = (Version::NEWEST, false, true);
+        (plan.upgrades, plan.has_programs) = (false, true);
         plan.bits = plan.bits.min(2);
         for producer in &mut plan.producers {
             producer.has_kinds = true;

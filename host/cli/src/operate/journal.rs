@@ -130,8 +130,8 @@ pub(crate) fn journal_lines(journal: &JournalStatus) -> String {
 /// Why the journal of a member is unknown.
 #[derive(Debug, Error)]
 enum UnknownJournal<'a> {
-    #[error("it runs an older program, which has no journal")]
-    OlderProgram,
+    #[error("it has told none")]
+    NotTold,
     #[error("{0}")]
     NoAnswer(&'a ClientError),
 }
@@ -140,7 +140,7 @@ enum UnknownJournal<'a> {
 fn known(one: &MemberJournal) -> Result<&JournalStatus, UnknownJournal<'_>> {
     match &one.journal {
         Ok(Some(journal)) => Ok(journal),
-        Ok(None) => Err(UnknownJournal::OlderProgram),
+        Ok(None) => Err(UnknownJournal::NotTold),
         Err(error) => Err(UnknownJournal::NoAnswer(error)),
     }
 }

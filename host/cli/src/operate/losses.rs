@@ -41,7 +41,7 @@ pub struct LossesArgs {
 /// Runs the command.
 ///
 /// # Errors
-/// No node answers, or the cluster has an older version.
+/// No node answers.
 pub async fn losses(LossesArgs { clear, table, cluster }: LossesArgs) -> Result<(), Failure> {
     let client = cluster.client()?.within(DECIDE_WITHIN);
     let table = cluster.table(WHAT, &table.table).await?;

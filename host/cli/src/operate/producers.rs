@@ -42,7 +42,7 @@ pub struct ProducersArgs {
 /// Runs the command.
 ///
 /// # Errors
-/// No node answers, the cluster has an older version, or the name is unknown.
+/// No node answers, or the name is unknown.
 pub async fn producers(args: ProducersArgs) -> Result<(), Failure> {
     let ProducersArgs { forget, hand_over, identity, cluster } = args;
     let client = cluster.client()?.within(DECIDE_WITHIN);

@@ -101,7 +101,7 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
         let nothing = "no partition is offline; nothing was done";
         return cluster.print(&json!({"recovered": 0}), nothing);
     }
-    // An older program has no snapshots.
+    // The list only chooses the words of the result.
     let list = super::snapshot::snapshots(&cluster, "recover").await.unwrap_or_default();
     let has_snapshots = list.snapshots.iter().any(|report| !report.stored.is_empty());
     let recover = Operation::Recover { partitions: wanted };
@@ -123,10 +123,7 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
 
 /// Tells which symbols would come back, and which would not.
 async fn print_forecast(client: &Client, table: u16) -> Result<(), ClientError> {
-    let RecoveryReport { forecast, bits, .. } = match client.recovery().await {
-        Err(ClientError::Unsupported(_)) => return Ok(()),
-        report => report?,
-    };
+    let RecoveryReport { forecast, bits, .. } = client.recovery().await?;
     let kept = format!("would go on with up to {} from journals", counted(forecast.ticks, "tick"));
     let both = [(&forecast.shortened, &*kept), (&forecast.emptied, "would begin empty")];
     for (partitions, what) in both.into_iter().filter(|(partitions, _)| !partitions.is_empty()) {

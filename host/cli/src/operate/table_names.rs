@@ -16,7 +16,7 @@ pub(super) struct Files<'a> {
     pub advice: &'a str,
 }
 
-/// Compares the names with the cluster's, and says where they differ. An older cluster gets none.
+/// Compares the names with the cluster's, and says where they differ.
 pub(super) async fn check(
     client: &Client,
     files: Files<'_>,
@@ -24,10 +24,6 @@ pub(super) async fn check(
 ) -> Result<Naming, Failure> {
     let naming = match Naming::compare(client, &files.names).await {
         Ok(naming) => naming,
-        Err(NamingError::Cluster(ClientError::Unsupported(why))) => {
-            remark!("zepto-host: the tables get only their numbers, not their names: {why}");
-            Naming::default()
-        }
         Err(NamingError::Cluster(error)) => return Err(Failure::of_client(doing, &error)),
         Err(error) => return Err(Failure::failed(doing, format!("{error}; {}", files.advice))),
     };

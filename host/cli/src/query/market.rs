@@ -195,7 +195,6 @@ pub(super) async fn note_unpriced(subject: &Subject<'_>) -> Result<(), Failure> 
         return Ok(());
     };
     let ticks = format::counted(all.count, "tick");
-    // An older cluster refuses the rule, and knows no sale conditions either.
     let has_sizes = async || {
         let unlimited =
             client.with_trades(TradeRule::All).aggregate(series.clone(), from_ns..to_ns).await;

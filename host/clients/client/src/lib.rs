@@ -55,8 +55,6 @@ pub mod tables;
 mod task;
 
 pub use client::{Client, ClientOptions};
-#[doc(hidden)]
-pub use connection::ask::if_supported;
 pub use connection::placement::NodeChange;
 pub use producer::connect::Connector;
 pub use producer::durability::Durability;
@@ -70,9 +68,6 @@ pub use subscriber::{Subscriber, SubscriberOptions};
 pub use symbols::patterns::{Resolved, Star};
 pub use zepto_cluster::topology::FeedPosition;
 pub use zepto_core::{Kind, Refusal, Tick};
-/// The name of `ask_part` in the first release.
-#[doc(hidden)]
-pub use zepto_protocol::ask_part as ask_leg;
 pub use zepto_protocol::lane::{open_lane, open_rpc_lane, watch_peer};
 pub use zepto_protocol::{AskError as ClientError, ask, ask_once, host, real, unexpected};
 pub use zepto_rpc::{ClusterSecret, SecretError};

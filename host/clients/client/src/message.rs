@@ -1,10 +1,6 @@
 //! Messages of a client: queries, their answers, and the status of a node.
 //!
-//! Some types had other names in the first release. Programs from that time still use these names.
+//! [`Request`] and [`Response`] are the protocol itself, and change with it. Programs use the
+//! typed calls of [`Client`](crate::Client).
 
 pub use zepto_protocol::message::*;
-#[doc(hidden)]
-pub use zepto_protocol::message::{
-    FoundingState as Standing, PartialResult as Part, QueryKind as Ask, SeriesQuery as Of,
-    SubQuery as Leg,
-};

@@ -13,7 +13,7 @@ pub use zepto_core::fields::{Field, FieldError, FieldType, Fields};
 pub use zepto_core::tables::{Table, TableError, TableName, TableRef, Tables};
 
 use crate::admin::Operation;
-use crate::connection::ask::{answer, if_supported, impossible};
+use crate::connection::ask::{answer, impossible};
 use crate::message::{Request, Response};
 use crate::{Client, ClientError};
 use core::time::Duration;
@@ -37,7 +37,6 @@ pub fn refused(error: &TableError) -> ClientError {
     impossible(error.to_string())
 }
 
-/// These calls fail with [`ClientError::Unsupported`] at a node that knows no names of tables.
 impl Client {
     /// The tables that have names, and that the identity may use.
     ///
@@ -70,8 +69,8 @@ impl Client {
         }
     }
 
-    /// The definition of a table that has fields; `None` for one of plain ticks, and so for every
-    /// table of an older cluster. It needs a leader only if the node knows less than this client.
+    /// The definition of a table that has fields; `None` for one of plain ticks.
+    /// It needs a leader only if the node knows less than this client.
     ///
     /// # Errors
     /// No node answers.
@@ -81,10 +80,7 @@ impl Client {
         }
         let fields = |all: &Tables| all.numbered(number).map_or(0, |table| table.fields.len());
         let known = fields(&self.inner.tables.locked().tables);
-        let Some(mut all) = if_supported(self.tables_at_node().await)? else {
-            self.inner.tables.locked().at = Some(Instant::now());
-            return Ok(None);
-        };
+        let mut all = self.tables_at_node().await?;
         if fields(&all) < known {
             all = self.tables().await?;
         }

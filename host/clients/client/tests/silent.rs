@@ -87,8 +87,7 @@ impl Handler for Member {
                 self.pinged.fetch_add(1, Ordering::AcqRel);
                 Response::Pong { node: NodeId(1), incarnation: Incarnation(1) }
             }
-            Request::Placement { after, wait_ms }
-            | Request::News(message::NewsRequest { after, wait_ms, .. }) => {
+            Request::Placement(message::PlacementRequest { after, wait_ms, .. }) => {
                 let until = Instant::now() + Duration::from_millis(wait_ms.into());
                 let until = until.min(deadline);
                 while self.index.load(Ordering::Acquire) <= after && Instant::now() < until {

@@ -205,12 +205,8 @@ impl<'a> Merge<'a> {
     }
 }
 
-/// Records in the control log that a restore begins to send ticks. It also writes a dummy feed
-/// position for programs of cluster version 15. After a data loss, they do not compare a file with
-/// the stored ticks, but refuse it if its position is older than the dummy.
+/// Records in the control log that a restore begins to send ticks.
 async fn note_restore(client: Client) -> Result<(), ClientError> {
-    let mark = FeedPosition { feed: ProducerId(1), ..client.new_feed(0, 0) };
-    client.keep_feed_position(&mark, STALLED_AFTER).await?;
     client.operate(Operation::NoteRestore, STALLED_AFTER).await.map(drop)
 }
 

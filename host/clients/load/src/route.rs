@@ -92,17 +92,14 @@ impl<'a> Route<'a> {
                 choices.table,
                 choices.again,
             ));
-            // If a node is too old to keep positions, the file is sent like a pipe, below.
-            if !matches!(start, Err(StartError::Positions(ClientError::Unsupported(_)))) {
-                return match start
-                    .and_then(|start| Planner::new(cluster, &**file, choices, start).route())
-                {
-                    Err(_) if cluster.gauges.is_stopped() => {
-                        Ok(Self::new(rows.open(&choices.options)?, Gate::default()))
-                    }
-                    route => route,
-                };
-            }
+            return match start
+                .and_then(|start| Planner::new(cluster, &**file, choices, start).route())
+            {
+                Err(_) if cluster.gauges.is_stopped() => {
+                    Ok(Self::new(rows.open(&choices.options)?, Gate::default()))
+                }
+                route => route,
+            };
         }
         let mut route = Self::new(rows.open(&choices.options)?, Gate::open(cluster));
         route.gate.pass_rows_below(choices.first_row + choices.skip_rows);
@@ -171,34 +168,18 @@ impl<'a, 'b> Planner<'a, 'b> {
         if choices.overlap == Overlap::Skip {
             return self.compared(Gate::open(*cluster), Earlier::Nothing);
         }
-        let can_scan =
-            || cluster.persist(|| cluster.client.cluster_version()).map(|it| it.can_scan());
         match start.from {
-            None if !start.kept.is_empty() && (choices.is_once || can_scan()?) => {
+            Some(from) => self.continued(from),
+            None if !start.kept.is_empty() => self.changed(Gate::open(*cluster)),
+            None if start.may_be_forgotten && choices.is_once => self.forgotten(),
+            None if start.may_be_forgotten && choices.outnumbers_positions => self.one_of_many(),
+            None if start.of_same_path.is_some() && self.is_corrected()? => {
                 self.changed(Gate::open(*cluster))
             }
-            None if start.may_be_forgotten && choices.is_once => {
-                if can_scan()? {
-                    self.forgotten()
-                } else {
-                    Err(StartError::Forgotten)
-                }
-            }
-            None if start.may_be_forgotten && choices.outnumbers_positions => {
-                if can_scan()? {
-                    self.one_of_many()
-                } else {
-                    Err(StartError::Forgotten)
-                }
-            }
-            None if start.of_same_path.is_some() && can_scan()? && self.is_corrected()? => {
+            None if start.may_be_unlisted && self.begins_with_stored_rows()? => {
                 self.changed(Gate::open(*cluster))
             }
-            None if start.may_be_unlisted && can_scan()? && self.begins_with_stored_rows()? => {
-                self.changed(Gate::open(*cluster))
-            }
-            Some(from) if can_scan()? => self.continued(from),
-            from => self.unchecked(from),
+            None => self.unchecked(None),
         }
     }
 
@@ -390,10 +371,7 @@ impl<'a, 'b> Planner<'a, 'b> {
     fn displace(&self, positions: &[FeedPosition]) -> Result<(), ClientError> {
         let cluster = self.cluster;
         for position in positions.iter().filter(|position| !record::is_record(position)) {
-            // An older owner would keep a place for ten minutes, which this command may need.
-            if cluster.persist(|| cluster.client.cluster_version())?.remembers_most_producers() {
-                cluster.displace_feed(position.feed)?;
-            }
+            cluster.displace_feed(position.feed)?;
         }
         Ok(())
     }

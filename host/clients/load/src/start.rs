@@ -78,13 +78,6 @@ pub enum StartError {
         Flag::On("again")
     )]
     Changed,
-    /// The input may have been fed, and the cluster cannot tell.
-    #[error(
-        "the cluster may have forgotten it, and is too old to compare it with the stored ticks; \
-         upgrade all nodes, or add {} to send all rows",
-        Flag::On("again")
-    )]
-    Forgotten,
     /// The input may have been fed, and some of its rows deleted since.
     #[error(
         "the cluster may have forgotten it, and a deletion covers {rows} of its rows, so nothing \

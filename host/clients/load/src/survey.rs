@@ -64,12 +64,9 @@ pub(crate) struct Findings {
     others: u64,
 }
 
-/// The deletions that the log remembers. Nodes of earlier releases do not tell them.
+/// The deletions that the log remembers.
 pub(crate) fn deletions(cluster: Blocking<'_>) -> Result<KnownDeletions, ClientError> {
-    match cluster.persist(|| cluster.client.deletions()) {
-        Err(ClientError::Unsupported(_)) => Ok(KnownDeletions::default()),
-        known => known,
-    }
+    cluster.persist(|| cluster.client.deletions())
 }
 
 /// Repeats reads that fail while ticks are being deleted, because a deletion ends every scan of its

@@ -4,9 +4,6 @@
 //! its share ([`wave`]), and they become a job. Every owner begins its part of them ([`planned`]).
 //! Owners do not wait for a plan where data is at stake: they fill missing copies, and a leaving
 //! member gives everything away by itself.
-//!
-//! Clusters of versions before [`Version::JOBS`](zepto_core::version::Version::JOBS) have no jobs.
-//! Every owner computes the same plan there, and proposes its own part.
 
 mod chains;
 mod detours;
@@ -28,24 +25,14 @@ use zepto_abi::{NodeId, PartitionId};
 use zepto_core::limits::{CHANGES_MAX, MOVES_MAX};
 
 /// What decides about moves besides the placement.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub struct Guide<'a> {
     /// Whether an operator has paused the balancing.
     pub balancing: Balancing,
-    /// The jobs; `None` if the cluster has a version without them.
-    pub jobs: Option<&'a Jobs>,
+    /// The jobs.
+    pub jobs: &'a Jobs,
     /// Milliseconds since 1970, UTC.
     pub now_ms: u64,
-}
-
-impl Guide<'_> {
-    /// The members whose partitions move without a job.
-    fn givers(&self) -> Givers {
-        match (self.jobs, self.balancing) {
-            (None, Balancing::Running) => Givers::All,
-            _ => Givers::Leaving,
-        }
-    }
 }
 
 /// The changes that `me` should propose now, so that at most [`MOVES_MAX`] are in progress, apart
@@ -60,9 +47,9 @@ pub fn planned(placement: &Placement, me: NodeId, guide: &Guide<'_>) -> Vec<Assi
     }
     let is_mine = |change: &AssignmentChange| owner_of(placement, change.partition) == Some(me);
     let mut changes: Vec<AssignmentChange> = surplus_copies(placement).filter(is_mine).collect();
-    changes.extend(owner_moves(placement, guide.givers()).into_iter().filter(is_mine));
-    if changes.is_empty() && (guide.jobs.is_some() || is_calm(placement)) {
-        changes = copy_moves(placement, guide.givers()).into_iter().filter(is_mine).collect();
+    changes.extend(owner_moves(placement, Givers::Leaving).into_iter().filter(is_mine));
+    if changes.is_empty() {
+        changes = copy_moves(placement, Givers::Leaving).into_iter().filter(is_mine).collect();
     }
     // A partition that is already moving is not counted against the limit again. Its copy may wait
     // for room forever.
@@ -70,8 +57,8 @@ pub fn planned(placement: &Placement, me: NodeId, guide: &Guide<'_>) -> Vec<Assi
         let is_counted = placement.assignment(change.partition).as_ref().is_some_and(busy);
         is_counted || room.checked_sub(1).map(|left| room = left).is_some()
     });
-    if let (Some(jobs), Balancing::Running) = (guide.jobs, guide.balancing) {
-        changes.extend(jobs.to_begin(placement, me, guide.now_ms, room));
+    if guide.balancing == Balancing::Running {
+        changes.extend(guide.jobs.to_begin(placement, me, guide.now_ms, room));
     }
     changes
 }
@@ -233,20 +220,22 @@ pub(crate) fn begun(placement: &Placement) -> impl Iterator<Item = AssignmentCha
 
 /// Whether every member has its share by the built-in policy: nothing moves or has to move.
 pub fn is_balanced(placement: &Placement) -> bool {
-    is_reached(placement, &Guide::default())
+    is_at_rest(placement)
+        && owner_moves(placement, Givers::All).is_empty()
+        && copy_moves(placement, Givers::All).is_empty()
 }
 
 /// Whether nothing moves or has to move.
 pub fn is_reached(placement: &Placement, guide: &Guide<'_>) -> bool {
-    let is_joining = |member: &Member| member.state == MemberState::Joining;
-    let is_at_rest = !placement.members.iter().any(is_joining)
+    let is_decided = guide.jobs.open().next().is_none() && !guide.jobs.is_due();
+    if is_decided { is_at_rest(placement) } else { is_balanced(placement) }
+}
+
+/// Whether no member joins, and nothing moves.
+fn is_at_rest(placement: &Placement) -> bool {
+    !placement.members.iter().any(|member| member.state == MemberState::Joining)
         && !placement.assignments.iter().any(|assignment| is_moving(placement, assignment))
-        && is_calm(placement);
-    let is_decided = |jobs: &Jobs| jobs.open().next().is_none() && !jobs.is_due();
-    is_at_rest
-        && (guide.jobs.is_some_and(is_decided)
-            || (owner_moves(placement, Givers::All).is_empty()
-                && copy_moves(placement, Givers::All).is_empty()))
+        && is_calm(placement)
 }
 
 /// Whether no partition is being moved or backfilled.
@@ -275,7 +264,8 @@ pub fn awaited(placement: &Placement, node: NodeId, guide: &Guide<'_>) -> usize 
         ChangeKind::Move(to) | ChangeKind::Fill(to) => to == node,
         _ => false,
     };
-    if let (Some(jobs), Balancing::Running) = (guide.jobs, guide.balancing) {
+    if guide.balancing == Balancing::Running {
+        let jobs = guide.jobs;
         let due = jobs.open().filter(|(_, one)| !one.waits(guide.now_ms));
         let to_node = due.filter(|(_, one)| one.planned.to == node).count();
         let waits = jobs.open().any(|(_, one)| one.waits(guide.now_ms));
@@ -288,11 +278,11 @@ pub fn awaited(placement: &Placement, node: NodeId, guide: &Guide<'_>) -> usize 
             moves => moves,
         };
     }
-    let moves = owner_moves(placement, guide.givers()).iter().filter(is_given).count();
+    let moves = owner_moves(placement, Givers::Leaving).iter().filter(is_given).count();
     if moves > 0 {
         return moves;
     }
-    copy_moves(placement, guide.givers()).iter().filter(is_given).count()
+    copy_moves(placement, Givers::Leaving).iter().filter(is_given).count()
 }
 
 fn owner_of(placement: &Placement, partition: PartitionId) -> Option<NodeId> {
@@ -309,8 +299,7 @@ pub fn proposals(
 ) -> Vec<AssignmentChange> {
     let is_new = |change: &&AssignmentChange| {
         let held = placement.assignment(change.partition);
-        let is_known = guide.jobs.is_some() || !change.gives_up();
-        is_known && held.is_some_and(|held| held.epoch == change.epoch && held.owner() == Some(me))
+        held.is_some_and(|held| held.epoch == change.epoch && held.owner() == Some(me))
     };
     let mut taken = BTreeSet::new();
     let found: Vec<AssignmentChange> = found.iter().filter(is_new).copied().collect();

@@ -21,26 +21,19 @@ struct Log(Topology, Planner);
 impl Log {
     /// A cluster in which the leader plans.
     fn new(bits: u8, copies: u8) -> Self {
-        Self::of_version(Version::JOBS, bits, copies)
-    }
-
-    fn of_version(version: Version, bits: u8, copies: u8) -> Self {
         let mut log = Self(Topology::empty(), Planner::default());
         log.run(&Command::Bootstrap { cluster: 1, bits, copies });
-        if version > Version::FIRST {
-            log.run(&Command::Upgrade { version });
-        }
+        log.run(&Command::Upgrade { version: Version::NEWEST });
         log
     }
 
     fn guide(&self) -> Guide<'_> {
-        let jobs = (self.0.version >= Version::JOBS).then_some(&*self.0.jobs);
-        Guide { balancing: self.0.balancing, jobs, now_ms: 1 }
+        Guide { balancing: self.0.balancing, jobs: &self.0.jobs, now_ms: 1 }
     }
 
     /// Lets the leader decide until it has nothing more to do.
     fn plan(&mut self) {
-        while self.0.version >= Version::JOBS {
+        loop {
             match self.1.step(&Inputs::of(&self.0, 1)) {
                 Some(Effect::Propose(command)) => assert!(self.run(&command), "{command:?}"),
                 Some(Effect::Ask(_)) => panic!("there is no strategy"),
@@ -410,12 +403,10 @@ proptest! {
     #[test]
     fn any_history_ends_with_equal_shares(
         copies in 1u8..4,
-        has_jobs in proptest::bool::ANY,
         steps in proptest::collection::vec((0u8..4, 0usize..5), 0..24),
     ) {
         let names = ["a", "b", "c", "d", "e"];
-        let version = if has_jobs { Version::JOBS } else { Version::FIRST };
-        let mut log = Log::of_version(version, 5, copies);
+        let mut log = Log::new(5, copies);
         let mut incarnations = [1u64; 5];
         log.join("a", 1);
         log.balance();

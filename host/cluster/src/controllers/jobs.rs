@@ -10,7 +10,6 @@ use crate::topology::jobs::{
 use crate::topology::strategy::{Change, Choice, State};
 use crate::topology::{Balancing, Command, Placement, Topology};
 use std::collections::BTreeMap;
-use zepto_core::version::Version;
 
 /// Pause after which failed moves are tried again, in milliseconds.
 const RETRY_AFTER_MS: u64 = 600_000;
@@ -28,8 +27,6 @@ pub struct Inputs<'a> {
     pub now_ms: u64,
     /// [`Topology::placed`].
     pub placed: u64,
-    /// The version of the cluster.
-    pub version: Version,
     /// What the log knows about the strategy.
     pub strategy: &'a State,
     /// The strategy plugin of this node, if it has one.
@@ -41,12 +38,11 @@ pub struct Inputs<'a> {
 impl<'a> Inputs<'a> {
     /// What a leader without a strategy plugin knows.
     pub fn of(topology: &'a Topology, now_ms: u64) -> Self {
-        let Topology { placement, jobs, balancing, placed, version, strategy, .. } = topology;
+        let Topology { placement, jobs, balancing, placed, strategy, .. } = topology;
         let balancing = *balancing;
         let placed = *placed;
-        let version = *version;
         let bytes = const { &PartitionBytes::new() };
-        Self { placement, jobs, balancing, now_ms, placed, version, strategy, plugin: None, bytes }
+        Self { placement, jobs, balancing, now_ms, placed, strategy, plugin: None, bytes }
     }
 }
 
@@ -185,7 +181,6 @@ impl Planner {
             return Some(Effect::Propose(Command::Balance { balancing: Balancing::Running }));
         }
         if let Some(choice) = &self.choice
-            && input.version.keeps_plugins()
             && *choice != input.strategy.choice
         {
             return Some(Effect::Propose(Command::Strategy(Change::Decided(choice.clone()))));
@@ -362,7 +357,7 @@ mod tests {
     fn unbalanced() -> Topology {
         let mut topology = Topology::empty();
         apply(&mut topology, &Command::Bootstrap { cluster: 7, bits: 4, copies: 1 });
-        apply(&mut topology, &Command::Upgrade { version: Version::JOBS });
+        apply(&mut topology, &Command::Upgrade { version: zepto_core::version::Version::NEWEST });
         for (name, node) in [("a", NodeId(1)), ("b", NodeId(2))] {
             apply(&mut topology, &Command::test_join(name));
             apply(&mut topology, &Command::Activate { node, incarnation: Incarnation(1) });

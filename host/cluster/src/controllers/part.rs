@@ -184,7 +184,7 @@ mod tests {
     fn node_cleans_up_after_each_snapshot() {
         let mut topology = Topology::empty();
         topology.apply(1, 0, &Command::Bootstrap { cluster: 7, bits: 1, copies: 1 });
-        topology.apply(2, 0, &Command::Upgrade { version: Version::SNAPSHOTS });
+        topology.apply(2, 0, &Command::Upgrade { version: Version::NEWEST });
         let name = "n".to_owned();
         let directory = String::new();
         let asked_by = String::new();

@@ -17,7 +17,6 @@ use zepto_abi::{Epoch, NodeId, PartitionId};
 use zepto_core::defect::Defect;
 use zepto_core::limits::PARTITION_BITS_DEFAULT;
 use zepto_core::time::Nanos;
-use zepto_core::version::Version;
 
 /// Pause after a proposal that did not take effect: repeating it at once would only fill the log.
 const PROPOSE_AGAIN_AFTER: Duration = Duration::from_millis(100);
@@ -39,10 +38,8 @@ pub struct Look<'a> {
     pub found: &'a [AssignmentChange],
     /// What decides about moves besides the placement.
     pub guide: Guide<'a>,
-    /// The copies that were compared. Clusters without jobs compare none.
+    /// The copies that were compared.
     pub compared: &'a Compared,
-    /// The version of the cluster.
-    pub version: Version,
 }
 
 /// An event for the controller.
@@ -80,7 +77,7 @@ pub struct Replication {
     switches_max: usize,
     pause: Duration,
     /// Partitions that may change their owners; `None` if all may.
-    compared: Option<Compared>,
+    compared: Compared,
     detours: Detours,
 }
 
@@ -113,7 +110,7 @@ impl Replication {
             drop_again_after,
             switches_max,
             pause: Duration::ZERO,
-            compared: None,
+            compared: Compared::new(),
             detours: Detours::default(),
         }
     }
@@ -128,12 +125,9 @@ impl Replication {
     pub fn step(&mut self, event: Event<'_>, now: Nanos, placement: &Placement) -> Option<Effect> {
         match (core::mem::take(&mut self.stage), event) {
             (Stage::Idle, Event::Look(look)) => {
-                self.compared = look.guide.jobs.map(|jobs| {
-                    let held = jobs.held_back(placement);
-                    let mut compared = look.compared.clone();
-                    compared.retain(|partition, _| !held.contains(partition));
-                    compared
-                });
+                let held = look.guide.jobs.held_back(placement);
+                self.compared = look.compared.clone();
+                self.compared.retain(|partition, _| !held.contains(partition));
                 self.change_copies(look, now, placement)
             }
             (Stage::Copies, Event::Decided(decision)) => {
@@ -192,7 +186,7 @@ impl Replication {
             dropped.is_none_or(|node| !self.dropped.contains_key(&(change.partition, node)))
         };
         // Without history, the owner has all ticks in its memory.
-        let may_rewind = placement.journals.has_history && look.version.can_rewind();
+        let may_rewind = placement.journals.has_history;
         let as_supported = |change: &AssignmentChange| match change.what.dropped() {
             Some(node) if !may_rewind => {
                 AssignmentChange { what: ChangeKind::Drop(node), ..*change }
@@ -200,9 +194,7 @@ impl Replication {
             _ => *change,
         };
         let found = balance::with_lack_of_disk(placement, self.me, look.found);
-        if look.guide.jobs.is_some() {
-            self.detours.note(placement, self.me, &found);
-        }
+        self.detours.note(placement, self.me, &found);
         let mut redirect = |change| self.detours.redirect(placement, change);
         let found: Vec<_> =
             found.iter().filter(is_new).map(as_supported).filter_map(&mut redirect).collect();
@@ -222,15 +214,14 @@ impl Replication {
 
     fn switch_owners(&mut self, placement: &Placement) -> Option<Effect> {
         let mut switches = balance::switches(placement, self.me);
-        if let Some(compared) = &self.compared
-            && !Defect::SwitchWithoutComparison.planted()
-        {
+        let compared = &self.compared;
+        if !Defect::SwitchWithoutComparison.planted() {
             switches.retain(|change| {
                 compared.get(&change.partition).is_some_and(|it| it.0 == change.epoch)
             });
         }
         // No producer waits for a partition that has never had a tick.
-        let outcome = |partition| Some(self.compared.as_ref()?.get(&partition)?.1);
+        let outcome = |partition| Some(self.compared.get(&partition)?.1);
         let mut places = 0..self.switches_max;
         switches
             .retain(|it| outcome(it.partition) == Some(Outcome::Empty) || places.next().is_some());

@@ -214,7 +214,7 @@ mod tests {
             let sealed = BTreeMap::new();
             let mut world = Self { topology, id: JobId(0), is_shared, parts, sealed, now_ms: 1 };
             world.apply(Command::Bootstrap { cluster: 7, bits: 4, copies: 2 });
-            world.apply(Command::Upgrade { version: Version::SNAPSHOTS });
+            world.apply(Command::Upgrade { version: Version::NEWEST });
             for (name, node) in ["a", "b", "c"].into_iter().zip(NODES) {
                 let incarnation = INCARNATION;
                 let shards = 1;

@@ -87,7 +87,7 @@ pub struct BrokenLink {
 pub enum Probe {
     /// The member has answered it.
     Answered(Links),
-    /// The member is there, but is stopping or runs an older program. Its lanes may wait.
+    /// The member is there, but is stopping. Its lanes may wait.
     Excused,
     /// No answer has come, for this reason.
     Failed(String),

@@ -13,7 +13,7 @@ pub use zepto_core::snapshots::Writer;
 /// Stops without a snapshot that a node remembers.
 const UNSAVED_MAX: usize = 16;
 
-/// A snapshot in the folder of a node, as every cluster version with snapshots knows it.
+/// A snapshot in the folder of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
     /// The node.
@@ -33,8 +33,6 @@ pub struct Offer {
     pub partitions: Partitions,
     /// Partitions of the cluster.
     pub of: u32,
-    /// How far feeds were. Only clusters of an older version send it.
-    pub feeds: Vec<FeedPosition>,
 }
 
 /// A snapshot that is in the folder of a node, or should be.
@@ -42,7 +40,7 @@ pub struct Offer {
 pub struct Saved {
     /// The name, the cut and the partitions of the snapshot.
     pub offer: Offer,
-    /// Its ticks; `u64::MAX` if a program of an older version does not tell.
+    /// Its ticks.
     pub ticks: u64,
     /// Whether the cluster made the snapshot by itself, and keeps only the newest ones.
     pub is_scheduled: bool,

@@ -143,8 +143,8 @@ impl World {
         let switches = balance::switches(&placement, node).into_iter();
         let compared: Compared =
             switches.map(|it| (it.partition, (it.epoch, Outcome::Equal))).collect();
-        let guide = Guide { balancing: Balancing::Running, jobs: Some(&jobs), now_ms: 1 };
-        let look = Look { found: &found, guide, compared: &compared, version: Version::NEWEST };
+        let guide = Guide { balancing: Balancing::Running, jobs: &jobs, now_ms: 1 };
+        let look = Look { found: &found, guide, compared: &compared };
         let mut owner = self.owners.remove(&node).unwrap();
         let mut effect = owner.step(Event::Look(&look), Nanos(0), &placement);
         while let Some(next) = effect {
@@ -232,8 +232,7 @@ fn member_with_a_small_disk_gets_what_fits_and_is_ready() {
     world.fill_to(A, 50);
     let small = world.join(10_000);
     assert_eq!(world.settle(), 8_000);
-    let guide =
-        Guide { balancing: Balancing::Running, jobs: Some(&world.topology.jobs), now_ms: 1 };
+    let guide = Guide { balancing: Balancing::Running, jobs: &world.topology.jobs, now_ms: 1 };
     assert_eq!(balance::awaited(world.placement(), small, &guide), 0);
     assert!(world.topology.jobs.iter().all(|job| job.failed.is_empty()));
 }

@@ -10,6 +10,7 @@ use super::jobs::Trigger;
 use super::journals::JournalStep;
 use super::{Assignment, Balancing, Command, Member, MemberState, Placement, Refused, Topology};
 use crate::recovery::choice::Absent;
+use crate::replay::{self, EarlierVersions};
 use std::sync::Arc;
 use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_core::defect::Defect;
@@ -65,7 +66,7 @@ impl Topology {
                 self.placement.record_losses(&events);
                 if !command.leaves_placement() {
                     self.placement.tidy_offers(self.version);
-                    if self.version.notes_ticks_after_stops() {
+                    if self.version >= Version::HISTORY {
                         self.placement.note_counted_fills(Epoch(index));
                     }
                 }
@@ -116,7 +117,7 @@ impl Topology {
             }
             Command::Leave { node, incarnation } => {
                 let events = placement.leave(*node, *incarnation)?;
-                if version.can_cancel_moves() {
+                if version >= Version::BALANCING {
                     placement.cancel_moves_to(*node);
                 }
                 Ok(events)
@@ -232,13 +233,13 @@ impl Topology {
             let text = format!("the cluster already has version {}", self.version);
             return Err(Refused::Invalid(text));
         }
-        if !self.version.keeps_returns() && version.keeps_returns() {
-            self.inherit_returns()?;
+        if self.version < Version::RETURNS && version >= Version::RETURNS {
+            self.inherit_returns(version)?;
         }
-        if !self.version.weighs_disks() && version.weighs_disks() {
+        if self.version < Version::DISKS && version >= Version::DISKS {
             self.placement.begin_recovery();
         }
-        if !self.version.has_chunks() && version.has_chunks() {
+        if self.version < Version::CHUNKS && version >= Version::CHUNKS {
             self.placement.begin_unfinished();
         }
         self.version = version;
@@ -310,7 +311,7 @@ impl Placement {
         events.push(Event::Joining(id, *incarnation));
         if known.is_some() && !Defect::EmptyReplicaInSync.planted() {
             let mut tally = Tally::default();
-            let is_expected = has_left && version.notes_ticks_after_stops();
+            let is_expected = has_left && version >= Version::HISTORY;
             self.drop_ended(epoch, id, is_expected, &mut tally);
             events.extend(self.resume_without(epoch, id, &mut tally));
             // Report no offline partitions: the member is joining, and gets them back shortly.
@@ -521,12 +522,14 @@ fn intern(symbols: &mut Symbols, names: &[String], version: Version) -> Result {
         return Err(invalid("too many names in one request"));
     }
     for name in names {
-        Symbols::check_in(name, version).map_err(|error| Refused::symbol(name, error))?;
+        Symbols::check(name).map_err(|error| Refused::symbol(name, error))?;
+        replay::symbols::check_name(name, version)?;
     }
     let first = symbols.len();
     for name in names {
         // If the table becomes full now, the ids that were issued before stay issued.
-        symbols.intern(name, version).map_err(|error| Refused::symbol(name, error))?;
+        replay::symbols::check_room(symbols, name, version)?;
+        symbols.intern(name).map_err(|error| Refused::symbol(name, error))?;
     }
     let count = symbols.len() - first;
     Ok(if count == 0 { Vec::new() } else { vec![Event::Interned { first, count }] })

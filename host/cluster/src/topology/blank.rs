@@ -11,6 +11,7 @@ use super::{
     AssignmentChange, ChangeKind, Command, Event, Member, MemberState, Placement, Topology,
 };
 use crate::balance::{begun, by_owner};
+use crate::replay::EarlierVersions;
 use std::collections::BTreeSet;
 use zepto_abi::{Epoch, PartitionId};
 use zepto_core::limits::{CHANGES_MAX, COPIES_MAX};
@@ -18,7 +19,7 @@ use zepto_core::version::Version;
 
 impl Topology {
     fn assigns_blank(&self) -> bool {
-        self.version.assigns_blank() && self.placement.is_blank
+        self.version >= Version::BLANK && self.placement.is_blank
     }
 
     /// Removes the loss events of a member's activation: a blank cluster has no tick to lose. Call
@@ -228,7 +229,7 @@ mod tests {
     fn owners_decide_after_the_first_symbol_and_in_earlier_versions() {
         let mut named = founded(Version::NEWEST, 0);
         apply(&mut named, &Command::Intern { names: vec!["A".into()] });
-        for mut topology in [named, founded(Version::LARGE, 0)] {
+        for mut topology in [named, founded(Version::REWIND, 0)] {
             grow(&mut topology, 2);
             assert!(topology.placement.assignments.iter().all(|one| one.in_sync().eq([NodeId(1)])));
         }

@@ -11,6 +11,7 @@ use super::snapshots::SnapshotStep;
 use super::strategy;
 use super::writers::WriterStep;
 use crate::recovery::RecoveryStep;
+use crate::replay::EarlierVersions;
 use serde::{Deserialize, Serialize};
 use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_core::symbols::SymbolError;
@@ -170,7 +171,7 @@ pub enum Command {
         /// The new number.
         copies: u8,
     },
-    /// Creates a cluster of version [`Version::COPIES`], in place of [`Self::Bootstrap`].
+    /// Creates a cluster of version [`EarlierVersions::COPIES`], in place of [`Self::Bootstrap`].
     CreateCluster {
         /// The random id of the cluster.
         cluster: u128,

@@ -9,6 +9,7 @@ use super::event::Event;
 use super::{Assignment, AssignmentChange, ChangeKind, Member, MemberState, Placement, Refused};
 use crate::balance::ownership::{self, Candidate, Holder};
 use crate::balance::ring::Ring;
+use crate::replay::EarlierVersions;
 use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_core::limits::{CHANGES_MAX, COPIES_MAX};
 use zepto_core::version::Version;
@@ -204,7 +205,7 @@ impl Placement {
                 new.in_sync().any(|other| other != node && self.zone_number(other) == zone)
             };
             let preference = |node: NodeId| {
-                if version.keeps_jobs() {
+                if version >= Version::JOBS {
                     (is_doubled(node), node != earlier_owner)
                 } else {
                     (false, false)
@@ -468,7 +469,7 @@ impl Placement {
                 }
                 count(&mut tally.filled, node);
                 // The next owner needs a copy for now. Its switch decides which one is surplus.
-                if new.target != node || !version.keeps_jobs() {
+                if new.target != node || version < Version::JOBS {
                     self.trim(new, node, NodeId(0), version, shares, tally);
                 }
                 true

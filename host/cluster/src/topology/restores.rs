@@ -1,8 +1,7 @@
 //! The record of automatic restores from snapshots.
 //!
-//! An [automatic restore](super::auto_restores) is added here when it ends. Clusters of an older
-//! version have no other record: their restores are here from the beginning, and [`RestoreStep`]
-//! advances them.
+//! An [automatic restore](super::auto_restores) is added here when it ends. Early logs have no
+//! other record: their restores are here from the beginning, and [`RestoreStep`] advances them.
 
 use super::Placement;
 use super::auto_restores::Source;
@@ -14,7 +13,7 @@ use zepto_core::limits::RESTORES_KEPT_MAX;
 use zepto_core::partitions::Partitions;
 
 /// Why a part has ended whose partitions were emptied again.
-pub const INTERRUPTED: &str = "nodes were stopped before all ticks had returned";
+const INTERRUPTED: &str = "nodes were stopped before all ticks had returned";
 
 /// The record of one automatic restore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,7 +54,7 @@ pub enum RestoreEnd {
     Failed(String),
 }
 
-/// A step in a cluster of an older version, as an entry of the log.
+/// A step of a restore in an early log. It is only replayed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RestoreStep {
     /// Begins to restore.
@@ -92,7 +91,7 @@ impl RestorePart {
     }
 
     /// Whether its partitions still have what the restore has sent.
-    pub fn is_kept(&self, restore: &Restore, placement: &Placement) -> bool {
+    fn is_kept(&self, restore: &Restore, placement: &Placement) -> bool {
         let mut all = (0..).map(PartitionId).zip(&placement.assignments);
         all.all(|(partition, assignment)| {
             let is_own = restore.is_foreign || self.partitions.contains(partition);
@@ -102,11 +101,6 @@ impl RestorePart {
 }
 
 impl Restore {
-    /// What a node has still to send.
-    pub fn open_part(&self, node: NodeId) -> Option<&RestorePart> {
-        self.parts.iter().find(|part| part.node == node && part.end.is_none())
-    }
-
     /// Whether a node still sends.
     pub fn is_running(&self) -> bool {
         self.parts.iter().any(|part| part.end.is_none())
@@ -134,14 +128,14 @@ impl Restores {
     }
 
     /// Whether a node still sends to partitions that have kept what it sent.
-    pub fn is_sending(&self, placement: &Placement) -> bool {
+    pub(crate) fn is_sending(&self, placement: &Placement) -> bool {
         self.0.iter().any(|restore| {
             restore.parts.iter().any(|part| part.end.is_none() && part.is_kept(restore, placement))
         })
     }
 
     /// Whether the last restore of a partition has not brought back all its ticks.
-    pub fn is_unfinished(&self, partition: PartitionId) -> bool {
+    pub(crate) fn is_unfinished(&self, partition: PartitionId) -> bool {
         let last = self.ends_of(partition).last();
         last.is_some_and(|(_, end)| !matches!(end, Some(RestoreEnd::Complete(_))))
     }
@@ -181,13 +175,6 @@ impl Restores {
     /// Whether the ticks of a partition were restored after an entry of the log.
     pub(crate) fn has_returned(&self, partition: PartitionId, after: u64) -> bool {
         self.parts_with(partition, after).next().is_some()
-    }
-
-    /// Whether a node still sends ticks of a partition that an entry of the log has emptied.
-    pub fn is_returning(&self, partition: PartitionId, base_epoch: u64) -> bool {
-        // Another cluster had its symbols in other partitions.
-        self.after(base_epoch).any(|restore| restore.is_foreign && restore.is_running())
-            || self.parts_with(partition, base_epoch).any(|part| part.end.is_none())
     }
 
     /// The restores that began after an entry of the log.

@@ -8,11 +8,13 @@ use super::feeds::FeedPosition;
 use super::jobs::JobId;
 use super::restores::{RestoreStep, Restores};
 use super::{Event, Placement, Refused, Topology};
+use crate::replay::EarlierVersions;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use zepto_abi::PartitionId;
 use zepto_core::limits::{JOB_TEXT_BYTES_MAX, SNAPSHOTS_KEPT_MAX};
 use zepto_core::snapshots::Header;
+use zepto_core::version::Version;
 
 /// Why no snapshot is made during an automatic restore.
 pub const RETURNING: &str = "ticks are returning, and a snapshot would lack them; \
@@ -243,7 +245,7 @@ impl Topology {
                     begun_ms: *at_ms,
                     deadline_ms: *deadline_ms,
                     stage: Stage::Preparing,
-                    feeds: if self.version.keeps_writers() {
+                    feeds: if self.version >= Version::WRITERS {
                         self.feeds.for_snapshot(placement)
                     } else {
                         self.feeds.iter().filter(is_kept).copied().collect()
@@ -302,7 +304,6 @@ impl Topology {
 mod tests {
     use super::*;
     use crate::topology::{Applied, Command};
-    use zepto_core::version::Version;
 
     fn apply(topology: &mut Topology, step: SnapshotStep) -> Result<(), Refused> {
         let command = Command::Snapshot(Box::new(step));

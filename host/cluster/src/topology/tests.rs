@@ -1,6 +1,7 @@
 //! Tests of each command, and of random commands, which must never break a rule.
 
 use super::*;
+use crate::replay::EarlierVersions;
 use crate::topology::{AssignmentChange, ChangeKind, FeedPosition};
 use proptest::prelude::*;
 use zepto_abi::ProducerId;

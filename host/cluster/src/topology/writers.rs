@@ -8,6 +8,7 @@
 //! at position zero under a new producer id, so none of its ticks can pass for a replayed one.
 
 use super::{Placement, Refused, Topology};
+use crate::replay::EarlierVersions;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -344,7 +345,7 @@ impl Topology {
         let earlier = step.taking().and_then(|taking| self.writers.of_scope(taking.scope));
         let earlier = earlier.map(|(writer, _)| writer.producer);
         self.writers.apply(epoch, holder, step, &mut self.placement)?;
-        if self.version.checks_named_producers() {
+        if self.version >= Version::CHECKS {
             Arc::make_mut(&mut self.placement.unkept).follow(epoch, holder, step, &self.writers);
         }
         let named = self.writers.get(holder).filter(|(writer, _)| writer.scope.is_name());

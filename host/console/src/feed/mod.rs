@@ -296,7 +296,7 @@ impl Plan {
         if self.lease.is_none() {
             let waits = || say(WAITS_FOR_LEASE.into());
             self.lease =
-                cluster.wait(Lease::take(cluster.client, Some(self.choices.table), waits))?;
+                Some(cluster.wait(Lease::take(cluster.client, Some(self.choices.table), waits))?);
         }
         Ok(())
     }
@@ -354,7 +354,7 @@ fn start_failure(name: &str, error: StartError) -> Failure {
         StartError::Feed(error) => unreadable(error),
         StartError::Positions(error) => Failure::of_client("positions of earlier feeds", &error),
         StartError::Cluster(error) => Failure::from(&error),
-        StartError::Changed | StartError::Forgotten | StartError::PerhapsDeleted { .. } => {
+        StartError::Changed | StartError::PerhapsDeleted { .. } => {
             Failure::Usage(format!("{name}: {error}"))
         }
         StartError::Overlap(OverlapError::UnclearPeriod { .. }) => {

@@ -6,7 +6,6 @@ use crate::message::{self, Request, Response, SubQuery};
 use crate::real::random;
 use core::pin::Pin;
 use core::time::Duration;
-use zepto_core::version::Version;
 use zepto_rpc::{CallError, ClusterSecret, Config, Hello, Identity, NotSent, Peers, Unknown};
 
 /// Time until the first check whether a member that has not answered yet is alive.
@@ -71,15 +70,11 @@ fn ask_boxed<'a>(
     deadline: Duration,
 ) -> Pin<Box<dyn Future<Output = Result<Response, AskError>> + Send + 'a>> {
     Box::pin(async move {
-        if request.since() > Version::FIRST {
-            let connection = peers.get(address, deadline).await.map_err(CallError::from)?;
-            if connection.version() < request.since() {
-                let text = format!("{address} runs an older program; upgrade it");
-                return Err(AskError::Unsupported(text));
-            }
-        }
         let answer = peers.call(address, request.encode(), deadline).await?;
-        Ok(Response::decode(&answer)?)
+        match Response::decode(&answer)? {
+            Response::Unsupported { why } => Err(AskError::Unsupported(why)),
+            response => Ok(response),
+        }
     })
 }
 

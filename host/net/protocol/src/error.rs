@@ -22,14 +22,14 @@ pub enum AskError {
     /// The request may or may not have been executed.
     #[error("{0}")]
     Unknown(String),
-    /// The member uses another version, or its answer is invalid.
+    /// The answer of the member is invalid.
     #[error("invalid answer from the node: {0}")]
     Protocol(String),
     /// A member does not know the key or certificate, or its identity lacks the right. Nothing was
     /// done, and another attempt would not help.
     #[error("{0}")]
     Denied(String),
-    /// A node of the cluster runs a program that is too old for the request. Nothing was done.
+    /// The cluster lacks what the request needs: a journal, or a later release. Nothing was done.
     #[error("not supported by this cluster: {0}")]
     Unsupported(String),
     /// The deadline passed before the cluster was ready.
@@ -78,6 +78,9 @@ impl From<CallError> for AskError {
             CallError::NotSent(
                 ref why @ NotSent::Unwelcome { reason: HelloRefusal::Secret, .. },
             ) => Self::Denied(why.to_string()),
+            CallError::NotSent(NotSent::Unwelcome {
+                reason: HelloRefusal::Version, text, ..
+            }) => Self::Unsupported(text),
             CallError::NotSent(why) => Self::Unreachable(why.to_string()),
             CallError::Refused { reason: Refusal::Denied, text } => Self::Denied(text),
             CallError::Refused { reason, text } => Self::Refused { reason, text },

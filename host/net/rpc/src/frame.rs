@@ -20,7 +20,7 @@ use zepto_core::limits::{
 
 /// The first four bytes of every frame.
 pub const MAGIC: [u8; 4] = *b"ZPTO";
-/// Version of the frame format. The HELLO negotiates the version of the payloads.
+/// Version of the frame format. The HELLO names the protocol of the payloads.
 pub const VERSION: u8 = 1;
 /// Bytes of a frame header.
 pub const HEADER_BYTES: usize = 24;

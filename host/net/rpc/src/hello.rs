@@ -1,8 +1,10 @@
 //! The messages of the handshake: who connects, who answers, and why a connection is refused.
 //!
-//! From an unknown peer, only one HELLO of at most `HELLO_BYTES_MAX` is read. The protocol versions
-//! come first and are checked before the rest is decoded, so that peers without a common version
-//! get a clear error. The content of a HELLO is not verified. With a cluster secret, it is sent
+//! From an unknown peer, only one HELLO of at most `HELLO_BYTES_MAX` is read. The protocol comes
+//! first and is checked before the rest is decoded, so that a peer with another one gets a clear
+//! error. That start of a HELLO, and the bytes of a refusal, are the same in all releases.
+//!
+//! The content of a HELLO is not verified. With a cluster secret, it is sent
 //! inside the encrypted session, after both sides have proved the secret (see [`crate::secure`]).
 
 use serde::{Deserialize, Serialize};
@@ -13,12 +15,12 @@ use zepto_core::limits::{
     HELLO_BYTES_MAX, HELLO_EXTRA_BYTES_MAX, HOST_IDENTITY_BYTES_MAX, NODE_NAME_BYTES_MAX,
     REASON_BYTES_MAX,
 };
-use zepto_core::version::Version;
 
-/// Oldest protocol version that this side supports. Protocol versions are cluster versions.
-pub const PROTOCOL_MIN: u16 = Version::FIRST.0;
-/// Newest protocol version that this side supports.
-pub const PROTOCOL_MAX: u16 = Version::NEWEST.0;
+use crate::release::{OtherProtocol, PROTOCOL};
+
+/// A HELLO offers all protocols from this one on. A server of an earlier release then answers with
+/// its own, which lets the client name that release.
+const OFFERED_FROM: u16 = 1;
 
 /// The role of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +47,7 @@ pub struct Identity {
     /// Node or client.
     pub role: Role,
     /// Identifies the machine and its namespaces. Processes with equal bytes can share memory.
-    #[serde(with = "bytes")]
+    #[serde(with = "serde_bytes")]
     pub host: Vec<u8>,
     /// Index up to which the process knows the control log.
     pub topology_index: u64,
@@ -81,31 +83,19 @@ impl Identity {
 /// The first frame of the connecting side.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// Oldest protocol version that the peer supports.
-    pub protocol_min: u16,
-    /// Newest protocol version that the peer supports.
-    pub protocol_max: u16,
+    /// The protocol that the peer speaks.
+    pub protocol: u16,
     /// The peer's identity.
     pub identity: Identity,
     /// Data of the application, with a limited size.
-    #[serde(with = "bytes")]
+    #[serde(with = "serde_bytes")]
     pub extra: Vec<u8>,
 }
 
 impl Hello {
-    /// The newest version that both sides know.
-    pub fn version(&self) -> Version {
-        common_protocol(self.protocol_min, self.protocol_max).map_or(Version::FIRST, Version)
-    }
-
-    /// A HELLO with the protocol versions of this build.
+    /// A HELLO with the protocol of this build.
     pub fn new(identity: Identity) -> Hello {
-        Hello {
-            protocol_min: PROTOCOL_MIN,
-            protocol_max: PROTOCOL_MAX,
-            identity,
-            extra: Vec::new(),
-        }
+        Hello { protocol: PROTOCOL, identity, extra: Vec::new() }
     }
 }
 
@@ -115,7 +105,7 @@ pub struct Welcome {
     /// The server's identity.
     pub identity: Identity,
     /// Data of the application, with a limited size.
-    #[serde(with = "bytes")]
+    #[serde(with = "serde_bytes")]
     pub extra: Vec<u8>,
 }
 
@@ -124,7 +114,7 @@ pub struct Welcome {
 pub enum HelloReply {
     /// The connection is accepted.
     Accepted {
-        /// The version that both sides will use.
+        /// The protocol that the server speaks.
         protocol: u16,
         /// Requests that the peer may have in flight on this connection.
         requests_max: u32,
@@ -145,7 +135,7 @@ pub enum HelloReply {
 #[non_exhaustive]
 #[repr(u16)]
 pub enum HelloRefusal {
-    /// No common protocol version. Permanent until one side is upgraded.
+    /// The two sides speak different protocols. Permanent until one side is upgraded.
     Version = 1,
     /// The peer is in another cluster. Permanent: an address is wrong.
     Cluster = 2,
@@ -196,17 +186,9 @@ impl HelloRefusal {
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum HelloError {
-    /// No common version. Permanent until one side is upgraded.
-    #[error(
-        "no common protocol version: the peer supports versions {min} to {max}, this side \
-         {PROTOCOL_MIN} to {PROTOCOL_MAX}"
-    )]
-    Version {
-        /// Oldest version of the peer.
-        min: u16,
-        /// Newest version of the peer.
-        max: u16,
-    },
+    /// The other side speaks another protocol. Permanent until one side is upgraded.
+    #[error(transparent)]
+    Protocol(#[from] OtherProtocol),
     /// A field exceeds its limit.
     #[error("the {part} has {bytes} bytes, more than the {bytes_max} allowed")]
     TooLong {
@@ -227,16 +209,14 @@ impl Hello {
     pub fn encode(&self) -> Result<Vec<u8>, HelloError> {
         self.identity.check()?;
         check_length("extra part", self.extra.len(), HELLO_EXTRA_BYTES_MAX)?;
-        to_bytes(self)
+        to_bytes(&(OFFERED_FROM, self))
     }
 
-    /// Reads a HELLO. The versions are checked before the rest is decoded.
+    /// Reads a HELLO. The protocol is checked before the rest is decoded.
     pub fn decode(payload: &[u8]) -> Result<Hello, HelloError> {
-        let ((min, max), _) = decoding::take::<(u16, u16)>(payload).map_err(malformed)?;
-        if common_protocol(min, max).is_none() {
-            return Err(HelloError::Version { min, max });
-        }
-        let hello: Hello = from_bytes(payload)?;
+        let (_, protocol) = decoding::first::<(u16, u16)>(payload).map_err(malformed)?;
+        OtherProtocol::check_caller(protocol)?;
+        let (_, hello): (u16, Hello) = from_bytes(payload)?;
         hello.identity.check()?;
         check_length("extra part", hello.extra.len(), HELLO_EXTRA_BYTES_MAX)?;
         Ok(hello)
@@ -266,9 +246,7 @@ impl HelloReply {
     fn check(&self) -> Result<(), HelloError> {
         match self {
             HelloReply::Accepted { protocol, welcome, .. } => {
-                if common_protocol(*protocol, *protocol).is_none() {
-                    return Err(HelloError::Version { min: *protocol, max: *protocol });
-                }
+                OtherProtocol::check_node(*protocol)?;
                 welcome.identity.check()?;
                 check_length("extra part", welcome.extra.len(), HELLO_EXTRA_BYTES_MAX)
             }
@@ -277,12 +255,6 @@ impl HelloReply {
             }
         }
     }
-}
-
-/// The newest version that both sides support.
-pub fn common_protocol(min: u16, max: u16) -> Option<u16> {
-    let newest = max.min(PROTOCOL_MAX);
-    (newest >= min.max(PROTOCOL_MIN)).then_some(newest)
 }
 
 /// The checks that every node makes of a peer: it must be in the same cluster, if both sides know
@@ -344,31 +316,3 @@ struct NodeIdFormat(u32);
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "Incarnation")]
 struct IncarnationFormat(u64);
-
-/// Byte strings that are borrowed from the input. A plain `Vec<u8>` would first allocate the length
-/// that the input declares.
-mod bytes {
-    use serde::de::{Error, Visitor};
-    use serde::{Deserializer, Serializer};
-    use std::fmt;
-
-    pub(super) fn serialize<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_bytes(bytes)
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
-        struct Bytes;
-        impl Visitor<'_> for Bytes {
-            type Value = Vec<u8>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("bytes")
-            }
-
-            fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Vec<u8>, E> {
-                Ok(bytes.to_vec())
-            }
-        }
-        from.deserialize_bytes(Bytes)
-    }
-}

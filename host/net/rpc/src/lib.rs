@@ -13,6 +13,7 @@ mod counters;
 pub mod frame;
 pub mod hello;
 pub mod lane;
+pub mod release;
 pub mod secure;
 mod server;
 

@@ -210,8 +210,8 @@ impl State {
     }
 
     /// The view, [`Self::balancing`] and [`Self::jobs`] of one entry.
-    pub fn view_with_jobs(&self) -> (Arc<View>, (Balancing, Option<Arc<Jobs>>)) {
-        self.with_view(|topology| (topology.balancing, jobs_of(topology)))
+    pub fn view_with_jobs(&self) -> (Arc<View>, (Balancing, Arc<Jobs>)) {
+        self.with_view(|topology| (topology.balancing, Arc::clone(&topology.jobs)))
     }
 
     /// The cluster version: the newest version that the programs of all members know.
@@ -224,17 +224,14 @@ impl State {
         self.with_topology(|topology| topology.balancing)
     }
 
-    /// The jobs; `None` while the cluster has a version without them.
-    pub fn jobs(&self) -> Option<Arc<Jobs>> {
-        self.with_topology(jobs_of)
+    /// The jobs.
+    pub fn jobs(&self) -> Arc<Jobs> {
+        self.with_topology(|topology| Arc::clone(&topology.jobs))
     }
 
-    /// The snapshots; `None` while the cluster has a version without them.
-    pub fn snapshots(&self) -> Option<Arc<Snapshots>> {
-        self.with_topology(|topology| {
-            let is_known = topology.version.keeps_snapshots();
-            is_known.then(|| Arc::clone(&topology.snapshots))
-        })
+    /// The snapshots.
+    pub fn snapshots(&self) -> Arc<Snapshots> {
+        self.with_topology(|topology| Arc::clone(&topology.snapshots))
     }
 
     /// The deploys of plugins.
@@ -283,10 +280,6 @@ impl State {
             Err(_) => Err(WaitError::Deadline { wanted: index, applied: self.index() }),
         }
     }
-}
-
-fn jobs_of(topology: &Topology) -> Option<Arc<Jobs>> {
-    topology.version.keeps_jobs().then(|| Arc::clone(&topology.jobs))
 }
 
 impl fmt::Debug for State {

@@ -14,6 +14,7 @@ use zepto_control::raft::{
     Compaction, Demoted, HandleError, LinkFailure, Peer, PeerLink, Raft, Times,
 };
 use zepto_control::{Command, ControlLog, Outcome};
+use zepto_core::version::Version;
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
@@ -54,7 +55,7 @@ impl Tap {
         let (log, worker) =
             Raft::open(&path, name, name, self.clone(), Times::FAST, events).unwrap();
         drop(tokio::spawn(worker.run_here(|| core::future::ready(()))));
-        let log = log.with_compaction(Compaction { every: 50, keep: 5 });
+        let log = log.with_compaction(Compaction { every: 50, keep: 5, from: Version::FIRST });
         let raft = log.start().await.unwrap();
         self.0.lock().unwrap().peers.insert(name.into(), Arc::clone(&raft));
         raft

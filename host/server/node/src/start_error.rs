@@ -84,6 +84,9 @@ pub enum StartError {
     /// The cluster refuses the node: its id is in use, or it belongs to another cluster.
     #[error("cannot join: {0}")]
     Refused(String),
+    /// Another node of the cluster still runs a release with an earlier protocol.
+    #[error("cannot join: {0}; until then, the earlier program can start on this data directory")]
+    EarlierRelease(String),
     /// The transport cannot be opened.
     #[error("{0}")]
     Transport(String),

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use zepto_client::query::Summary;
 use zepto_client::rows::NARROW_FIELDS;
 use zepto_client::tables::{TableRef, Tables, refused};
-use zepto_client::{Client, ClientError, if_supported};
+use zepto_client::{Client, ClientError};
 
 /// Symbols in an answer.
 const SHOWN: usize = 200;
@@ -44,7 +44,7 @@ impl CatalogueQuery {
         has_table: impl Fn(u16) -> bool,
         has_symbol: impl Fn(&str) -> bool,
     ) -> Result<Value, ClientError> {
-        let mut defined = if_supported(client.tables_at_node().await)?.unwrap_or_default();
+        let mut defined = client.tables_at_node().await?;
         defined.retain(&has_table);
         let listed = self.table.as_ref().map(|table| defined.number_of(table)).transpose();
         let listed = listed.map_err(|why| refused(&why))?;

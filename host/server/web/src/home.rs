@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use zepto_client::query::Series;
 use zepto_client::tables::TableRef;
-use zepto_client::{Client, ClientError, if_supported};
+use zepto_client::{Client, ClientError};
 use zepto_core::limits::TABLES_MAX;
 
 /// Tables that are asked at once.
@@ -32,7 +32,7 @@ impl HomeQuery {
         client: &Client,
         has_table: impl Fn(u16) -> bool,
     ) -> Result<Value, ClientError> {
-        let defined = if_supported(client.tables_at_node().await)?.unwrap_or_default();
+        let defined = client.tables_at_node().await?;
         let mut tables = Vec::from_iter((0..TABLES_MAX).filter(|table| has_table(*table)));
         let preferred = defined.number_of(&self.preferred).ok();
         tables.sort_by_key(|table| Some(*table) != preferred);

@@ -10,7 +10,7 @@ use zepto_client::message::{
 };
 use zepto_cluster::topology::MemberState;
 
-/// The answers of a member. One with an older program gives only some.
+/// The answers of a member. Only the status is sure to have come in time.
 pub(crate) struct Answers {
     pub status: Status,
     journal: Option<JournalStatus>,

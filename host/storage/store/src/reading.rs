@@ -45,19 +45,15 @@ const PAGE_BARS: usize = 6144;
 pub enum Wanted {
     /// Its ticks, with these columns.
     Ticks(ColumnSet),
-    /// Its last tick.
-    Last,
+    /// Its last tick that counts.
+    Last(Counting),
     /// Its summary, which covers all kinds.
-    Summaries,
+    Summaries(Counting),
     /// Nothing but its share of the [`Count`] of its table.
     Count,
     /// As [`Self::Ticks`], but those on the disk may come as [`Page::chunks`]. They are a sixth of
     /// the bytes, and the reader decodes them instead of the node.
     Chunks(ColumnSet),
-    /// As [`Self::Last`], for one venue or with another rule for trades.
-    CountedLast(Counting),
-    /// As [`Self::Summaries`], for one venue or with another rule for trades.
-    CountedSummaries(Counting),
     /// As [`Self::Summaries`], but only if it has a tick at the selected times. So series that have
     /// ended long ago cost nothing.
     PresentSummaries,
@@ -82,22 +78,11 @@ pub enum Wanted {
 }
 
 impl Wanted {
-    /// The last tick, in the form that the oldest nodes know.
-    pub fn last(counting: Counting) -> Self {
-        if counting == Counting::default() { Self::Last } else { Self::CountedLast(counting) }
-    }
-
-    /// The summaries, in the form that the oldest nodes know.
-    pub fn summaries(counting: Counting) -> Self {
-        let is_usual = counting == Counting::default();
-        if is_usual { Self::Summaries } else { Self::CountedSummaries(counting) }
-    }
-
     fn counting(self) -> Counting {
         match self {
-            Self::CountedLast(counting)
-            | Self::CountedSummaries(counting)
-            | Self::Bars { counting, .. } => counting,
+            Self::Last(counting) | Self::Summaries(counting) | Self::Bars { counting, .. } => {
+                counting
+            }
             _ => Counting::default(),
         }
     }
@@ -155,6 +140,7 @@ pub struct Step {
     /// The index of the log at the cut.
     pub index: u64,
     /// The parts that are left, or the first of them.
+    #[serde(with = "zepto_core::packed")]
     pub parts: Vec<Part>,
     /// Where the first part continues; `None` at its beginning.
     pub cursor: Option<Cursor>,
@@ -195,15 +181,13 @@ pub struct Page {
     /// To [`Wanted::Ticks`], [`Wanted::Last`] and [`Wanted::Tail`].
     pub block: Block,
     /// To [`Wanted::Chunks`]. The series of the block count their rows.
-    #[serde(skip)]
     pub chunks: Vec<StoredChunk>,
     /// To [`Wanted::Bars`].
-    #[serde(skip)]
     pub bars: Vec<SeriesBars>,
     /// To [`Wanted::Book`], in the last page.
-    #[serde(skip)]
     pub book: Option<BookStart>,
     /// To [`Wanted::Summaries`]: table, symbol, its name, and the summary.
+    #[serde(with = "zepto_core::packed")]
     pub summaries: Vec<(u16, u32, String, Summary)>,
     /// To [`Wanted::Count`], by table.
     pub counts: BTreeMap<u16, Count>,
@@ -345,7 +329,7 @@ impl Source<'_> {
             let all = (from.max((table.unwrap_or(0), 0)), (table.unwrap_or(u16::MAX), u32::MAX));
             // Summaries also have the series without a tick at their times.
             let times = match wanted {
-                Wanted::Summaries | Wanted::CountedSummaries(_) => ALL_TIMES,
+                Wanted::Summaries(_) => ALL_TIMES,
                 _ => (times.from_ns, times.last_ns().unwrap_or(times.from_ns)),
             };
             return self.list.keys(all, times, limit, self.patience);
@@ -477,13 +461,13 @@ impl Reading {
                 };
                 return self.ticks(view, TimeRange { from_ns, ..times }, after);
             }
-            Wanted::Last | Wanted::CountedLast(_) => {
+            Wanted::Last(_) => {
                 range::last(view, times, &filter, false)?
                     .iter()
                     .for_each(|tick| self.block.add_tick(tick));
                 0
             }
-            Wanted::Summaries | Wanted::CountedSummaries(_) | Wanted::PresentSummaries => {
+            Wanted::Summaries(_) | Wanted::PresentSummaries => {
                 let summary = scan::summary(view, times, counting)?;
                 let ticks = summary.ticks;
                 if ticks > 0 || wanted != Wanted::PresentSummaries {

@@ -15,20 +15,13 @@ use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::table::{Table, or_dash};
 
-/// The jobs. A node with an older program has none.
 async fn jobs(cluster: &ClusterArgs, history: bool) -> Result<JobsReport, Failure> {
-    match cluster.client()?.jobs(history, ANSWER_WITHIN).await {
-        Err(ClientError::Unsupported(_)) => Ok(JobsReport::default()),
-        report => cluster.explain("rebalance", report),
-    }
+    cluster.explain("rebalance", cluster.client()?.jobs(history, ANSWER_WITHIN).await)
 }
 
-/// What the jobs will still do. A node with an older program does not tell.
+/// What the jobs will still do.
 async fn outlook(cluster: &ClusterArgs) -> Result<Outlook, Failure> {
-    match cluster.client()?.outlook(ANSWER_WITHIN).await {
-        Err(ClientError::Unsupported(_)) => Ok(Outlook::default()),
-        outlook => cluster.explain("rebalance", outlook),
-    }
+    cluster.explain("rebalance", cluster.client()?.outlook(ANSWER_WITHIN).await)
 }
 
 const PLAN_HOLDS: &str = "nothing moves: a plan holds until nodes, weights or pins change\n";

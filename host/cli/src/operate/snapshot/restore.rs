@@ -110,7 +110,7 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let lease = if args.dry_run {
         Ok(None)
     } else {
-        signals.unless_interrupted(Lease::take(&client, import.table(), waits)).await?
+        signals.unless_interrupted(Lease::take(&client, import.table(), waits)).await?.map(Some)
     };
     let lease = lease.map_err(|error| Failure::of_client(&doing, &error))?.map(Arc::new);
     let restored = restore_under_lease(args, asked, client, lease.clone(), import, signals).await;

@@ -1,6 +1,6 @@
 //! Deletes ticks by table, symbol, event time and kind, or one by its sequence or trade id.
 
-use crate::connection::ask::{answer, if_supported, impossible};
+use crate::connection::ask::{answer, impossible};
 use crate::message::{DeleteRequest, Deleted, Request, Response};
 use crate::query::{KindSet, check_table, time_range};
 use crate::scan::{self, ColumnSet, Cut, Selection};
@@ -11,7 +11,6 @@ use zepto_cluster::topology::deletions::{Deletion, Selector, UNCOUNTED};
 use zepto_core::limits::DELETED_SYMBOLS_MAX;
 use zepto_core::symbols::for_cluster;
 use zepto_core::time_unit::{is_nanoseconds, nanoseconds};
-use zepto_core::version::Version;
 use zepto_core::{Kind, Refusal, Tick};
 use zepto_market::word;
 use zepto_rows::{Assembler, is_of_row};
@@ -205,12 +204,10 @@ impl Client {
         self.delete_found(self.find_to_delete(Some(cut), symbols, range).await?.counted()?).await
     }
 
-    /// Checks that the cluster knows [`Client::delete_at`], and deletions of kinds or one tick.
-    ///
-    /// # Errors
-    /// [`ClientError::Unsupported`] while a node runs an older program.
+    /// Checks that a node answers, and so knows [`Client::delete_at`] and deletions of kinds or one
+    /// tick.
     pub async fn check_corrections(&self) -> Result<(), ClientError> {
-        self.check_version(Version::CORRECTIONS).await
+        self.ping().await
     }
 
     /// [`Client::delete`], or with `is_dry` [`Client::count_to_delete`].
@@ -236,7 +233,6 @@ impl Client {
             let deleted = if is_dry { found.deleted } else { self.delete_found(found).await? };
             return Ok(Removed { deleted, incomplete_rows });
         }
-        self.allow_time_for(Version::JOURNAL).await?;
         let response = self.ask(Request::Delete(request)).await?;
         answer!(response, Response::Deleted(deleted) => Removed { deleted, incomplete_rows: 0 })
     }
@@ -251,16 +247,13 @@ impl Client {
         };
         let symbols = if all_symbols { scan::Symbols::All } else { symbols.clone().into() };
         let selection = Selection { table, ..Selection::of(symbols) };
-        if let Some(scan) = if_supported(self.uncounted_scan(None, selection).await)? {
-            let all = scan.summaries().await?;
-            let times =
-                all.iter().flat_map(|(_, it)| [it.first_time_ns, it.last_time_ns]).flatten();
-            // A range whose end is too small for nanoseconds may target stray ticks with such
-            // times, so the earliest tick decides. Otherwise the latest tick decides.
-            let time = if is_nanoseconds(range.to_ns) { times.max() } else { times.min() };
-            if !time.is_some_and(is_nanoseconds) {
-                return Ok(());
-            }
+        let all = self.uncounted_scan(None, selection).await?.summaries().await?;
+        let times = all.iter().flat_map(|(_, it)| [it.first_time_ns, it.last_time_ns]).flatten();
+        // A range whose end is too small for nanoseconds may target stray ticks with such
+        // times, so the earliest tick decides. Otherwise the latest tick decides.
+        let time = if is_nanoseconds(range.to_ns) { times.max() } else { times.min() };
+        if !time.is_some_and(is_nanoseconds) {
+            return Ok(());
         }
         Err(impossible(format!("no ticks are deleted: the time {bound} {why}")))
     }
@@ -277,7 +270,6 @@ impl Client {
         let Symbols { table, kinds, single, .. } = symbols;
         let DeleteRequest { all_symbols, symbols: names, range: times, .. } =
             symbols.request(range, true)?;
-        self.check_corrections().await?;
         let Some(last_ns) = times.last_ns() else { return Ok(Found::default()) };
         let ids = BTreeSet::from_iter(self.known_ids(&names).await?);
         let ids = (!all_symbols).then(|| Vec::from_iter(ids));

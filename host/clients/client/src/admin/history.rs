@@ -1,7 +1,7 @@
 //! History: switching it on, how much the members have, and how long it is kept.
 
 use super::{Operation, Problem, ProblemKind, Report};
-use crate::connection::ask::{answer, if_supported};
+use crate::connection::ask::answer;
 use crate::message::{
     HistoryAnswer, HistoryRequest, HistoryStatus, MemberStatus, MissingTicks, OldTicks, Request,
     Response, SpaceStatus,
@@ -11,7 +11,6 @@ use core::time::Duration;
 use futures_util::future::join_all;
 use zepto_cluster::topology::MemberState;
 use zepto_core::text;
-use zepto_core::version::Version;
 
 /// Polling interval while waiting for the members to begin their history.
 const POLL_EVERY: Duration = Duration::from_millis(100);
@@ -31,14 +30,14 @@ pub struct MemberHistory {
 }
 
 impl Client {
-    /// The history of any member, without times; `None` if that member runs an older program.
+    /// The history of any member, without times. It is never `None`.
     pub async fn history(&self) -> Result<Option<HistoryStatus>, ClientError> {
-        if_supported(self.history_status(false).await)
+        self.history_status(false).await.map(Some)
     }
 
     /// Whether the cluster keeps history.
     pub async fn has_history(&self) -> Result<bool, ClientError> {
-        Ok(self.history().await?.is_some_and(|history| history.is_on))
+        Ok(self.history_status(false).await?.is_on)
     }
 
     async fn history_status(&self, has_times: bool) -> Result<HistoryStatus, ClientError> {
@@ -65,10 +64,8 @@ impl Client {
     /// the index of the entry in the control log.
     ///
     /// # Errors
-    /// As for [`Client::operate`]. It is refused without a journal, and while a node runs an older
-    /// program.
+    /// As for [`Client::operate`]. It is refused without a journal.
     pub async fn switch_history_on(&self) -> Result<u64, ClientError> {
-        self.allow_time_for(Version::HISTORY).await?;
         let all = self.histories(false).await?;
         let after_retention =
             all.iter().any(|one| one.history.as_ref().map_or(true, |it| it.has_retention));
@@ -122,7 +119,6 @@ impl Client {
         age: Option<Duration>,
         is_dry: bool,
     ) -> Result<Vec<OldTicks>, ClientError> {
-        self.allow_time_for(Version::HISTORY).await?;
         let age_ns = age.map(|age| age.as_nanos().try_into().unwrap_or(u64::MAX));
         let response =
             self.ask(Request::History(HistoryRequest::Keep { table, age_ns, is_dry })).await?;

@@ -1,13 +1,12 @@
 //! The journals of the members: their state, switching them on, and verifying them.
 
 use super::Operation;
-use crate::connection::ask::{answer, if_supported};
+use crate::connection::ask::answer;
 use crate::message::{JournalState, JournalStatus, MemberStatus, Request, Response, Verification};
 use crate::{Client, ClientError};
 use core::time::Duration;
 use futures_util::future::join_all;
 use zepto_cluster::topology::MemberState;
-use zepto_core::version::Version;
 
 /// Polling interval for the state of journals.
 const POLL_EVERY: Duration = Duration::from_millis(100);
@@ -18,7 +17,7 @@ const POLL_EVERY: Duration = Duration::from_millis(100);
 pub struct MemberJournal {
     /// The member.
     pub member: MemberStatus,
-    /// Its journal, or why that is unknown. `None` if the member runs an older program.
+    /// Its journal, or why that is unknown. It is never `Ok(None)`.
     pub journal: Result<Option<JournalStatus>, ClientError>,
 }
 
@@ -35,11 +34,9 @@ impl MemberJournal {
 }
 
 impl Client {
-    /// The journal of any member; `None` if that member runs an older program.
+    /// The journal of any member. It is never `None`.
     pub async fn journal(&self) -> Result<Option<JournalStatus>, ClientError> {
-        let Some(response) = if_supported(self.ask(Request::Journal).await)? else {
-            return Ok(None);
-        };
+        let response = self.ask(Request::Journal).await?;
         answer!(response, Response::Journal(journal) => Some(*journal))
     }
 
@@ -63,7 +60,7 @@ impl Client {
     /// Calls `progress` until the verification ends.
     ///
     /// # Errors
-    /// The member does not answer, runs an older program, or has no journal that works.
+    /// The member does not answer, or has no journal that works.
     pub async fn verify_journal(
         &self,
         address: &str,
@@ -96,9 +93,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// As for [`Client::operate`]. It is refused until all nodes run a program that has journals.
+    /// As for [`Client::operate`].
     pub async fn switch_journal_on(&self) -> Result<u64, ClientError> {
-        self.allow_time_for(Version::JOURNAL).await?;
         self.operate(Operation::JournalOn, self.timeout).await
     }
 

@@ -37,6 +37,7 @@ mod plugins;
 mod problem;
 mod producers;
 mod recovery;
+mod report;
 mod shortage;
 mod snapshots;
 mod space;
@@ -49,11 +50,14 @@ pub use delete::Removed;
 pub use delete::Symbols;
 pub use history::MemberHistory;
 pub use journal::MemberJournal;
+#[doc(hidden)]
+pub use notices::MemberNotices;
 pub use offline::Offline;
 pub use plan::{Cost, Goal, Loads, Plan};
 pub use problem::{Problem, ProblemKind};
+pub use report::Report;
 pub use shortage::Shortage;
-pub use status::{ListedMember, Report};
+pub use status::ListedMember;
 pub use uploads::{Backlog, Uploads};
 pub use zepto_cluster::topology::deploys::{Answer as NodeAnswer, Module, Stage as DeployStage};
 
@@ -88,7 +92,7 @@ impl Client {
     /// What moves between nodes; with `history`, the jobs that have ended as well.
     ///
     /// # Errors
-    /// No member answers, or it runs an older program.
+    /// No member answers.
     pub async fn jobs(&self, history: bool, within: Duration) -> Result<JobsReport, ClientError> {
         let response = self.within(within).ask(Request::Jobs { history }).await?;
         answer!(response, Response::Jobs(report) => *report)
@@ -97,7 +101,7 @@ impl Client {
     /// What the running jobs will still do.
     ///
     /// # Errors
-    /// No member answers, or it runs an older program.
+    /// No member answers.
     pub async fn outlook(&self, within: Duration) -> Result<Outlook, ClientError> {
         let response = self.within(within).ask(Request::Outlook).await?;
         answer!(response, Response::Outlook(outlook) => *outlook)

@@ -1,7 +1,7 @@
 //! What would move, how long that would take, and how busy partitions are.
 
 use super::Shortage;
-use crate::connection::ask::{answer, if_supported, impossible};
+use crate::connection::ask::{answer, impossible};
 use crate::message::{NamedPlan, NodeLoad, PartitionLoad, Request, Response};
 use crate::{Client, ClientError};
 use core::time::Duration;
@@ -40,8 +40,7 @@ pub enum Goal {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Plan {
-    /// The plan for [`Operation::Apply`](super::Operation::Apply); `None` if the member runs an
-    /// older program, which cannot carry out plans.
+    /// The plan for [`Operation::Apply`](super::Operation::Apply). It is never `None`.
     pub named: Option<NamedPlan>,
     /// The placement now and in the end.
     pub forecast: Forecast,
@@ -77,14 +76,13 @@ impl Client {
             Goal::DrainZone(zone) => (None, in_zone(&now, &zone)?),
         };
         // Allow extra time, because a strategy measures the load before it plans.
-        let asked = self.within(4 * self.timeout).ask_for_plan(strategy.as_deref(), &leave).await;
-        let named = if strategy.is_some() { Some(asked?) } else { if_supported(asked)? };
+        let named = self.within(4 * self.timeout).ask_for_plan(strategy.as_deref(), &leave).await?;
         let loads = self.loads(&now, 0).await.ok();
         let sizes = self.sizes(&now).await;
         let id = |name: &String| now.member_named(name).map(|member| member.id);
         let leaving: Vec<NodeId> = leave.iter().filter_map(id).collect();
-        let forecast = match named.as_ref().filter(|_| strategy.is_some()) {
-            Some(named) => Some(Forecast::of_moves(now.clone(), &moves_of(named, &now))),
+        let forecast = match strategy {
+            Some(_) => Some(Forecast::of_moves(now.clone(), &moves_of(&named, &now))),
             None if leave.is_empty() => Some(Forecast::of(now)),
             None => Forecast::without(now, &leaving).filter(|_| leaving.len() == leave.len()),
         };
@@ -92,7 +90,7 @@ impl Client {
         let forecast = forecast.ok_or_else(no_member)?;
         let cost = loads.as_ref().map(|loads| Cost::of(&forecast, loads));
         let shortage = Shortage::of(&forecast, &leaving, &sizes);
-        Ok(Plan { named, forecast, loads, cost, sizes, shortage })
+        Ok(Plan { named: Some(named), forecast, loads, cost, sizes, shortage })
     }
 
     /// A plan of the strategy plugin with this name, or of the built-in policy. Nothing moves.
@@ -122,7 +120,7 @@ impl Client {
     /// many of the busiest symbols of each.
     ///
     /// # Errors
-    /// A member does not answer, or runs an older program.
+    /// A member does not answer.
     pub async fn loads(&self, placement: &Placement, symbols: u16) -> Result<Loads, ClientError> {
         let members = placement.members.iter().filter(|member| member.takes_part());
         let members: Vec<Self> =

@@ -1,6 +1,6 @@
 //! The plugins of a node, and replacing one on all nodes.
 
-use crate::connection::ask::{TRY_PAUSES, answer, if_supported, impossible, mismatch};
+use crate::connection::ask::{TRY_PAUSES, answer, impossible};
 use crate::message::{
     DeployAnswer, DeployNode, DeployReport, DeployRequest, ListedPlugin, MemberStatus, ModulePart,
     PluginList, Request, Response,
@@ -12,7 +12,6 @@ use sha2::{Digest, Sha256};
 use zepto_cluster::topology::MemberState;
 use zepto_cluster::topology::deploys::{Answer, Module, Stage};
 use zepto_core::limits::{MODULE_PART_BYTES_MAX, PLUGIN_FILE_BYTES_MAX};
-use zepto_core::version::Version;
 
 /// Nodes that get a module from the client, so that the deploy goes on if one of them dies.
 const UPLOADS: usize = 2;
@@ -42,15 +41,7 @@ impl Surveyed {
 impl Client {
     /// The plugins of any node, also of one that has not joined a cluster yet.
     pub async fn plugins(&self) -> Result<PluginList, ClientError> {
-        if let Some(response) = if_supported(self.ask(Request::Plugins).await)? {
-            return answer!(response, Response::Plugins(list) => list);
-        }
-        let status = self.status(self.timeout).await?;
-        let listed = |status| ListedPlugin { status, ..ListedPlugin::default() };
-        Ok(PluginList {
-            node: status.name,
-            plugins: status.plugins.into_iter().map(listed).collect(),
-        })
+        answer!(self.ask(Request::Plugins).await?, Response::Plugins(list) => list)
     }
 
     /// Replaces a plugin by a WebAssembly module on all nodes that allow it, one after the other.
@@ -103,13 +94,8 @@ impl Client {
         self.roll_out(&self.members_for_deploy().await?, plugin, None, asked_by, progress).await
     }
 
-    /// The members that are not dead, in a cluster that has deploys.
+    /// The members that are not dead.
     async fn members_for_deploy(&self) -> Result<Vec<MemberStatus>, ClientError> {
-        self.allow_time_for(Version::PLUGINS).await?;
-        let cluster = self.cluster_version().await?;
-        if !cluster.keeps_plugins() {
-            return Err(mismatch(&Response::Version { cluster, program: Version::NEWEST }));
-        }
         let mut members = self.status(self.timeout).await?.members;
         members.retain(|member| member.state != MemberState::Dead);
         Ok(members)

@@ -1,7 +1,7 @@
 //! Something that is wrong in a cluster, and the steps that mend it.
 
 /// Something that is wrong.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, thiserror::Error)]
 #[error("{text}")]
 #[non_exhaustive]
 pub struct Problem {
@@ -16,7 +16,7 @@ pub struct Problem {
 }
 
 /// The kinds of problems. The numbers are those of `ZEPTO_PROBLEM_*` in C.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum ProblemKind {
@@ -63,6 +63,9 @@ pub enum ProblemKind {
     LittleDiskRoom = 20,
     /// The heartbeats of a node arrive, but requests or ticks do not.
     CutOff = 21,
+    /// A kind that only the later release of the node knows. Its text says what it is.
+    #[serde(other)]
+    Other = 255,
 }
 
 impl ProblemKind {

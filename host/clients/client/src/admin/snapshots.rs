@@ -20,7 +20,7 @@ impl Client {
     /// All snapshots of the cluster, and the automatic restores from them.
     ///
     /// # Errors
-    /// No member answers, or it runs an older program.
+    /// No member answers.
     pub async fn snapshots(&self, within: Duration) -> Result<SnapshotList, ClientError> {
         let response = self.within(within).ask(Request::Snapshot(SnapshotRequest::List)).await?;
         answer!(response, Response::Snapshot(SnapshotAnswer::List(list)) => list)

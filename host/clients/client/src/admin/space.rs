@@ -2,18 +2,16 @@
 
 use super::shortage::DISK_ADVICE;
 use super::{Problem, ProblemKind, Report};
-use crate::connection::ask::{answer, if_supported};
+use crate::connection::ask::answer;
 use crate::message::{HistoryAnswer, HistoryRequest, Request, Response, Shortfall, SpaceStatus};
 use crate::{Client, ClientError};
 use zepto_core::text;
 
 impl Client {
-    /// The room on the disk of any member, and in the cluster; `None` if that member runs an older
-    /// program.
+    /// The room on the disk of any member, and in the cluster. It is never `None`.
     pub async fn space(&self) -> Result<Option<SpaceStatus>, ClientError> {
-        let response = if_supported(self.ask(Request::History(HistoryRequest::Space)).await)?;
-        let space = |it| answer!(it, Response::History(HistoryAnswer::Space(space)) => space);
-        response.map(space).transpose()
+        let response = self.ask(Request::History(HistoryRequest::Space)).await?;
+        answer!(response, Response::History(HistoryAnswer::Space(space)) => Some(space))
     }
 }
 

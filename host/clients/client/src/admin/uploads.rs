@@ -1,19 +1,11 @@
 //! The snapshots that wait for their upload, on all members.
 
 use super::{Problem, ProblemKind};
-use crate::message::{MemberStatus, PluginStatus, Request, Response, Status};
+use crate::message::{Notices, PluginStatus, Status};
 use core::fmt;
-use core::time::Duration;
-use futures_util::future::join_all;
-use zepto_cluster::topology::MemberState;
-use zepto_protocol::ask;
-use zepto_rpc::Peers;
-
-/// Timeout for a member's plugin status. Short, because the answer is optional.
-const TOLD_WITHIN: Duration = Duration::from_secs(1);
 
 /// What the snapshot hooks of a cluster have left to do.
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[non_exhaustive]
 pub struct Uploads {
     /// The hooks for which snapshots wait.
@@ -23,7 +15,7 @@ pub struct Uploads {
 }
 
 /// The snapshots that wait for one hook of one member.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[non_exhaustive]
 pub struct Backlog {
     /// The name of the member.
@@ -49,11 +41,10 @@ impl Uploads {
         Self::of([(&status.name, Some(status.plugins.clone()))])
     }
 
-    /// The pending uploads of all members listed in `status`, which are asked concurrently.
-    pub(super) async fn of_all(status: &Status, peers: &Peers) -> Self {
-        let asked = status.members.iter().map(|member| plugins_of(member, status, peers));
-        let told = join_all(asked).await;
-        Self::of(status.members.iter().map(|member| &member.name).zip(told))
+    /// The pending uploads of all members listed in `status`.
+    pub(super) fn of_all(status: &Status, told: &[&Notices]) -> Self {
+        let plugins = |name| told.iter().find(|it| it.node == name).map(|it| it.plugins.clone());
+        Self::of(status.members.iter().map(|member| (&member.name, plugins(&*member.name))))
     }
 
     fn of<'a>(told: impl IntoIterator<Item = (&'a String, Option<Vec<PluginStatus>>)>) -> Self {
@@ -90,27 +81,6 @@ impl Uploads {
     }
 }
 
-/// The plugins of a member; `None` if the member is dead, suspect or does not answer.
-async fn plugins_of(
-    member: &MemberStatus,
-    status: &Status,
-    peers: &Peers,
-) -> Option<Vec<PluginStatus>> {
-    if member.node == status.node {
-        return Some(status.plugins.clone());
-    }
-    if member.state == MemberState::Dead || member.suspect {
-        return None;
-    }
-    match ask(peers, &member.address, &Request::Status, TOLD_WITHIN).await {
-        // Another node may have the address by now.
-        Ok(Response::Status(own)) if (&own.cluster, own.node) == (&status.cluster, member.node) => {
-            Some(own.plugins)
-        }
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -122,7 +92,6 @@ mod tests {
             let kinds = vec!["snapshot_hooks".into()];
             Some(vec![PluginStatus { name, kinds, last_error: text.into(), ..Default::default() }])
         };
-        // These messages have the wording of released versions.
         let fails = hook("1 snapshot not uploaded yet: PUT x: 403\nmore");
         let waits = hook("1,200 snapshots not uploaded yet");
         let names = ["a", "b", "c", "d", "e"].map(String::from);

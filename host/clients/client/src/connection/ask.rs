@@ -14,7 +14,7 @@ use zepto_cluster::topology::{Member, MemberState};
 use zepto_cluster::view::View;
 use zepto_core::lock::Lock;
 use zepto_core::{PartitionId, Refusal};
-use zepto_protocol::{ask, ask_living, unexpected};
+use zepto_protocol::{ask, ask_living};
 use zepto_rpc::Backoff;
 
 /// Time for a member to reach the control log. It may be waiting for a leader that is gone, while
@@ -33,34 +33,15 @@ macro_rules! answer {
     ($response:expr, $pattern:pat $(if $guard:expr)? => $value:expr) => {
         match $response {
             $pattern $(if $guard)? => Ok($value),
-            other => Err($crate::connection::ask::mismatch(&other)),
+            other => Err(::zepto_protocol::unexpected(&other)),
         }
     };
 }
 pub(crate) use answer;
 
-/// The error for a response that is not the expected one. A member of an older cluster answers with
-/// the version.
-pub(crate) fn mismatch(response: &Response) -> ClientError {
-    match response {
-        Response::Version { cluster, .. } => ClientError::Unsupported(format!(
-            "the cluster has version {cluster} until the last node runs a newer program"
-        )),
-        other => unexpected(other),
-    }
-}
-
 /// The error for a request that the cluster cannot fulfil as it is.
 pub(crate) fn impossible(text: String) -> ClientError {
     ClientError::Refused { reason: Refusal::Malformed, text }
-}
-
-/// `None` instead of the error of a member whose program is too old for a request.
-pub fn if_supported<T>(result: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
-    match result {
-        Err(ClientError::Unsupported(_)) => Ok(None),
-        result => result.map(Some),
-    }
 }
 
 /// Whether another member may do better after this error.
@@ -71,6 +52,8 @@ fn is_about_member(error: &ClientError, has_time: bool) -> bool {
         ClientError::Refused { reason: Refusal::NotReady, .. } => has_time,
         ClientError::Unreachable(_)
         | ClientError::Denied(_)
+        // During a rolling upgrade, another member may know the request.
+        | ClientError::Unsupported(_)
         | ClientError::Unknown(_)
         | ClientError::Refused { reason: Refusal::Draining, .. } => true,
         _ => false,

@@ -3,7 +3,7 @@
 use crate::ClientError;
 use crate::client::Inner;
 use crate::connection::ask::TRY_PAUSES;
-use crate::message::{NewsRequest, Request, Response};
+use crate::message::{PlacementRequest, Request, Response};
 use crate::real::random;
 use core::time::Duration;
 use futures_util::StreamExt;
@@ -101,7 +101,7 @@ impl Inner {
         self.news(wait, ask).await
     }
 
-    /// Asks for the placement with the newest request that the member knows.
+    /// Asks for a newer placement, after checking the forks that lie before it.
     pub(crate) async fn news<F: Future<Output = Result<Response, ClientError>>>(
         &self,
         wait: Duration,
@@ -109,22 +109,14 @@ impl Inner {
     ) -> Result<Response, ClientError> {
         let after = *self.index.borrow();
         let wait_ms = wait.as_millis() as u32;
-        let newest = || Request::News(NewsRequest { after, wait_ms, forks: self.forks.passed() });
-        let mut request = newest();
         loop {
-            request = match (ask(request.clone()).await, request) {
-                (Ok(Response::Forks(forks)), _) if !self.is_other_cluster(forks.cluster) => {
+            let forks = self.forks.passed();
+            match ask(Request::Placement(PlacementRequest { after, wait_ms, forks })).await? {
+                Response::Forks(forks) if !self.is_other_cluster(forks.cluster) => {
                     self.pass_forks(&forks)?;
-                    newest()
                 }
-                (Err(ClientError::Unsupported(_)), Request::News(_)) => {
-                    Request::PlacementNews { after, wait_ms }
-                }
-                (Err(ClientError::Unsupported(_)), Request::PlacementNews { .. }) => {
-                    Request::Placement { after, wait_ms }
-                }
-                (answer, _) => return answer,
-            };
+                answer => return Ok(answer),
+            }
         }
     }
 

@@ -3,7 +3,7 @@
 use super::live::StoredBook;
 use super::source::OpenBook;
 use super::{Book, BookKind, MarketError};
-use crate::connection::ask::{answer, if_supported};
+use crate::connection::ask::answer;
 use crate::query::{KindSet, Series, time_range};
 use crate::scan::{Scan, TimeRange};
 use crate::subscriber::Position;
@@ -99,19 +99,14 @@ impl Client {
         Ok((builder.end(times.last_ns().unwrap_or(0), &mut |_| ())?, scan))
     }
 
-    /// Has the cluster keep the books that a feed has mixed, so that queries warn of them. An older
-    /// cluster keeps none.
+    /// Has the cluster keep the books that a feed has mixed, so that queries warn of them.
     ///
     /// # Errors
     /// The control log has not kept them.
     #[doc(hidden)]
     pub async fn note_mixtures(&self, all: &[Mixture]) -> Result<(), ClientError> {
         for some in all.chunks(MIXTURES_MAX) {
-            let asked = self.ask(Request::NoteMixtures(some.to_vec())).await;
-            let Some(response) = if_supported(asked)? else { break };
-            if !matches!(response, Response::Version { .. }) {
-                answer!(response, Response::Mixtures(_) => ())?;
-            }
+            answer!(self.ask(Request::NoteMixtures(some.to_vec())).await?, Response::Noted => ())?;
         }
         Ok(())
     }

@@ -1,5 +1,5 @@
-//! The last ticks before a time. A few come in one round trip. For more, or from an older owner,
-//! the client searches for their start by counting.
+//! The last ticks before a time. A few come in one round trip. For more, the client
+//! searches for their start by counting.
 
 use crate::query::{KindSet, Series, time_range};
 use crate::scan::{Extent, Selection, TimeRange};

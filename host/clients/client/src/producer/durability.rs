@@ -1,7 +1,7 @@
 //! How safe a tick is once it is acknowledged, and how to wait for the disks afterwards.
 
 use crate::connection::ask::{TRY_PAUSES, answer, if_supported};
-use crate::message::{JournalState, LanePurpose, Request, Response, Role};
+use crate::message::{LanePurpose, Request, Response, Role};
 use crate::{Client, ClientError, ProducerOptions, Refusal, TickProducer};
 use core::time::Duration;
 use tokio::time::Instant;
@@ -59,13 +59,11 @@ impl Client {
 
     /// Fails if the cluster has no journal, which `what` needs.
     pub(crate) async fn check_journal(&self, what: &str) -> Result<(), ClientError> {
-        let first = match self.journal().await?.map(|journal| journal.state) {
-            Some(JournalState::Off) => "",
-            None => "upgrade all nodes, then ",
-            Some(_) => return Ok(()),
-        };
+        if self.has_journal().await? {
+            return Ok(());
+        }
         Err(ClientError::Unsupported(format!(
-            "{what} needs a journal; {first}switch it on with `zepto-host journal on`"
+            "{what} needs a journal; switch it on with `zepto-host journal on`"
         )))
     }
 
@@ -105,17 +103,14 @@ impl Client {
     pub(crate) async fn sync_disks(&self) -> Result<bool, ClientError> {
         let until = Instant::now() + self.timeout;
         loop {
-            match if_supported(self.ask_again(&Request::Sync, self.timeout, until).await) {
+            match self.ask_again(&Request::Sync, self.timeout, until).await {
                 // Its nodes may be starting.
                 Err(ClientError::Refused { reason: Refusal::Offline, .. })
                     if Instant::now() + 2 * TRY_PAUSES.longest < until =>
                 {
                     tokio::time::sleep(TRY_PAUSES.longest).await;
                 }
-                asked => {
-                    let Some(response) = asked? else { return Ok(false) };
-                    return answer!(response, Response::Synced { has_journal } => has_journal);
-                }
+                asked => return answer!(asked?, Response::Synced { has_journal } => has_journal),
             }
         }
     }

@@ -1,7 +1,6 @@
 //! The lease on a table. A command holds it while it compares its rows with the stored ticks.
 //! Otherwise two commands would find the same row missing, and both store it.
 
-use crate::connection::ask::if_supported;
 use crate::producer::sending::STALLED_AFTER;
 use crate::real::random;
 use crate::task::{Task, spawn};
@@ -31,12 +30,12 @@ pub struct Lease {
 
 impl Lease {
     /// Waits for the lease on a table, or on all, as long as its holder renews it. Calls `waits`
-    /// once if there is a holder. `None` if the cluster is too old to have leases.
+    /// once if there is a holder.
     pub async fn take(
         client: &Client,
         table: Option<u16>,
         waits: impl FnOnce(),
-    ) -> Result<Option<Self>, ClientError> {
+    ) -> Result<Self, ClientError> {
         let patient = client.patient();
         let scope = Scope::Lease(table);
         let holder = random();
@@ -45,9 +44,7 @@ impl Lease {
         let mut silent_polls = 0;
         loop {
             let until = Instant::now() + STALLED_AFTER;
-            let Some(held) = if_supported(patient.held_at(&scope, until).await)? else {
-                return Ok(None);
-            };
+            let held = patient.held_at(&scope, until).await?;
             silent_polls =
                 if core::mem::replace(&mut seen, held) == held { silent_polls + 1 } else { 0 };
             if held.is_none() || silent_polls >= SILENT_POLLS_MAX {
@@ -56,12 +53,12 @@ impl Lease {
                 let take =
                     WriterStep::Take { scope: scope.clone(), seen: held.unwrap_or_default() };
                 if let Some((writer, _)) = patient.step(holder, take, until).await? {
-                    return Ok(Some(Self {
+                    return Ok(Self {
                         client: client.clone(),
                         holder,
                         token: writer.token,
                         _renewing,
-                    }));
+                    });
                 }
             }
             if let Some(waits) = waits.take() {

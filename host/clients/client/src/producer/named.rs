@@ -1,6 +1,6 @@
 //! Producers with a name, which store each tick once also across a crash of their program.
 
-use crate::connection::ask::{LOG_TRY, TRY_PAUSES, answer, if_supported, impossible};
+use crate::connection::ask::{LOG_TRY, TRY_PAUSES, answer, impossible};
 use crate::message::{Request, Response};
 use crate::producer::IngestError;
 use crate::real::random;
@@ -59,7 +59,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`ClientError::Unsupported`] if the cluster has no journal, or a node runs an older program.
+    /// [`ClientError::Unsupported`] if the cluster has no journal.
     /// [`Durability::Memory`] and [`ProducerOptions::feed`] are refused. So is a name whose
     /// position follows ticks that the cluster has lost, until an operator clears the loss.
     pub async fn named_producer(
@@ -103,7 +103,6 @@ impl Client {
             0 => WriterStep::Take { scope: scope.clone(), seen },
             _ => WriterStep::TakeInSession { scope: scope.clone(), seen, session },
         };
-        self.allow_time_for(take(Epoch(0)).since()).await?;
         // A partition that gets its first owner later would seem to have lost ticks.
         let is_placed = |now: &Placement| now.assignments.iter().all(|it| it.owner().is_some());
         self.wait_until("an owner for each partition", left(), is_placed).await?;
@@ -130,17 +129,11 @@ impl Client {
     /// The names of producers, in order.
     ///
     /// # Errors
-    /// The control log cannot be reached, or a node runs an older program.
+    /// The control log cannot be reached.
     pub async fn producer_names(&self) -> Result<Vec<ProducerName>, ClientError> {
         let until = Instant::now() + self.timeout;
-        let all = match if_supported(self.ask_again(&Request::ProducerNames, LOG_TRY, until).await)?
-        {
-            Some(response) => answer!(response, Response::ProducerNames(all) => all)?,
-            None => {
-                let plain = |writer| NamedWriter { writer, session: 0, identity: None };
-                self.writers(until).await?.into_iter().map(plain).collect()
-            }
-        };
+        let response = self.ask_again(&Request::ProducerNames, LOG_TRY, until).await?;
+        let all = answer!(response, Response::ProducerNames(all) => all)?;
         let mut names: Vec<_> = all.into_iter().filter_map(ProducerName::of).collect();
         names.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(names)

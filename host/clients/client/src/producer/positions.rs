@@ -25,8 +25,7 @@ impl Client {
     /// it; see [`crate::ProducerOptions::feed`].
     ///
     /// # Errors
-    /// [`ClientError::Unsupported`] if a node of the cluster runs a program that is too old; then
-    /// there are no positions. Otherwise, the control log cannot be reached.
+    /// The control log cannot be reached.
     pub async fn feed_positions(&self, within: Duration) -> Result<Vec<FeedPosition>, ClientError> {
         let until = Instant::now() + within;
         let answer = self.ask_again(&Request::FeedPositions, LOG_TRY, until).await?;

@@ -111,10 +111,8 @@ impl Client {
         let view = self.view();
         inner.direct.0.locked().retain(|node, _| view.placement().member(*node).is_some());
         spawn(&self.inner.runtime, async move {
-            if let Ok(known) = inner.peers.get(&address, OPEN_WITHIN).await
-                && known.version().has_direct_last()
-                && let Ok(opened) =
-                    inner.peers.open_side_channel(&address, DIRECT_QUERIES, OPEN_WITHIN).await
+            if let Ok(opened) =
+                inner.peers.open_side_channel(&address, DIRECT_QUERIES, OPEN_WITHIN).await
                 && let Some(connection) = Connection::new(opened.into_notes())
             {
                 inner.direct.keep(node, connection);

@@ -3,7 +3,7 @@
 
 use super::Series;
 use crate::admin::Problem;
-use crate::connection::ask::{answer, if_supported};
+use crate::connection::ask::answer;
 use crate::message::{Gaps, Request, Response};
 use crate::{Client, ClientError};
 use core::time::Duration;
@@ -139,7 +139,7 @@ impl Client {
     /// symbols. Ask before and after a query; see [`Gaps::generation`].
     ///
     /// # Errors
-    /// No member answers, or [`ClientError::Unsupported`] if the member runs an older program.
+    /// No member answers.
     pub async fn gaps(
         &self,
         series: Option<(u16, String)>,
@@ -149,11 +149,11 @@ impl Client {
         answer!(response, Response::Gaps(gaps) => gaps)
     }
 
-    /// Like [`Client::gaps`], but a member with an older program reports none.
+    /// Like [`Client::gaps`], for a [`Series`] and with the timeout of this handle.
     /// [`Client::explain_gaps`] puts them into words.
     pub async fn known_gaps(&self, series: Option<&Series>) -> Result<Gaps, ClientError> {
         let series = series.map(|series| (series.table, series.symbol.clone()));
-        Ok(if_supported(self.gaps(series, self.timeout).await)?.unwrap_or_default())
+        self.gaps(series, self.timeout).await
     }
 
     /// Like [`Problem::of_gaps`], but asks the member which of the partitions have kept their

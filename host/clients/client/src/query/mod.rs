@@ -30,7 +30,7 @@ pub use zepto_store::query::{
     Aggregate, Bar, Edge, KIND_NAMES, KindSet, Position, Summary, price_of,
 };
 
-use crate::connection::ask::{if_supported, impossible};
+use crate::connection::ask::impossible;
 use crate::message::{
     Answer, AnswerBody, Figure, Missing, PartialResult, Query, QueryKind, SeriesQuery,
 };
@@ -260,14 +260,10 @@ impl Client {
         range: impl RangeBounds<u64>,
     ) -> Result<Option<Tick>, ClientError> {
         let of = Selection::new(self, series.into(), range);
-        if let Some(found) = of.at_cut(Wanted::last(self.counting)).await? {
+        if let Some(found) = of.at_cut(Wanted::Last(self.counting)).await? {
             return Ok(found.last);
         }
-        let part = match if_supported(of.ask(of.last()).await)? {
-            Some(part) => part,
-            None => of.ask(of.figure(Figure::Last)).await?,
-        };
-        let PartialResult::Last(last) = part else {
+        let PartialResult::Last(last) = of.ask(of.last()).await? else {
             return Err(mismatch());
         };
         Ok(last.as_ref().map(slot::tick_of))
@@ -280,7 +276,7 @@ impl Client {
         range: impl RangeBounds<u64>,
     ) -> Result<Summary, ClientError> {
         let of = Selection::new(self, series.into(), range);
-        if let Some(found) = of.at_cut(Wanted::summaries(self.counting)).await? {
+        if let Some(found) = of.at_cut(Wanted::Summaries(self.counting)).await? {
             return Ok(found.summary);
         }
         let part = of.ask(of.figure(Figure::Summary)).await?;

@@ -73,10 +73,7 @@ impl Client {
             }
             Ok(_) => Err(super::mismatch()),
             // A gap may be the reason why a symbol is unknown.
-            Err(
-                ClientError::Unsupported(_)
-                | ClientError::Refused { reason: Refusal::UnknownSymbol, .. },
-            ) => Ok(None),
+            Err(ClientError::Refused { reason: Refusal::UnknownSymbol, .. }) => Ok(None),
             Err(ClientError::Unknown(_)) if has_time_for_another(until) => Ok(None),
             Err(error) => Err(error),
         }

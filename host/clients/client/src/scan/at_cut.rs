@@ -4,7 +4,7 @@ use super::bundle::{Opened, Ready};
 use super::owners::Owners;
 use super::pages::Pages;
 use super::{Cut, Selection, Symbols, TimeRange};
-use crate::connection::ask::{answer, if_supported, impossible};
+use crate::connection::ask::{answer, impossible};
 use crate::message::{Request, Response};
 use crate::query::{Series, Summary, check_table};
 use crate::task::spawn;
@@ -250,7 +250,7 @@ impl AtCut {
         self.ids.len() > 1
     }
 
-    /// Asks from where a book is built; `None` if its owner runs another release.
+    /// Asks from where a book is built; `None` if its owner cannot tell.
     pub async fn book_start(
         &self,
         client: &Client,
@@ -259,11 +259,11 @@ impl AtCut {
     ) -> Result<Option<BookStart>, ClientError> {
         let mut pages = self.pages(client, question, &[self.ids[self.place_of(series)?]]).await?;
         let mut start = None;
-        if_supported(pages.all(|page| start = page.book).await)?;
+        pages.all(|page| start = page.book).await?;
         Ok(start)
     }
 
-    /// The deletions and mixtures up to the cut, at least. An older cluster keeps none.
+    /// The deletions and mixtures up to the cut, at least.
     pub async fn noted(
         &self,
         client: &Client,
@@ -272,15 +272,14 @@ impl AtCut {
         let symbol = self.ids[self.place_of(series)?];
         let applied = self.cut.index;
         let deletions = async {
-            let asked = client.ask(Request::DeletionsAfter { after: 0, applied }).await;
-            let Some(response) = if_supported(asked)? else { return Ok(Vec::new()) };
+            let response = client.ask(Request::DeletionsAfter { after: 0, applied }).await?;
             let all = answer!(response, Response::DeletionsAfter(all) => all)?;
             Ok::<_, ClientError>(all.into_iter().map(|(_, deletion)| deletion).collect())
         };
         let mixtures = async {
             let symbol = (self.ids.len() == 1).then_some(symbol);
-            let asked = client.ask(Request::Mixtures { table: self.table, symbol, applied }).await;
-            let Some(response) = if_supported(asked)? else { return Ok(Vec::new()) };
+            let response =
+                client.ask(Request::Mixtures { table: self.table, symbol, applied }).await?;
             answer!(response, Response::Mixtures(all) => all)
         };
         let ask = || async {

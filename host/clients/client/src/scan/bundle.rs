@@ -1,7 +1,7 @@
 //! Takes the cut of one series and reads its first pages, in one round trip.
 //!
 //! A bundle is only a short cut. It gets one quick attempt, and after any failure the reader makes
-//! its requests one by one, which handle moves, failovers and older nodes.
+//! its requests one by one, which handle moves and failovers.
 
 use super::owners::Owners;
 use super::pages::Pages;
@@ -120,8 +120,9 @@ impl Client {
         if let Some((gap_notes, gaps)) = gap_notes.zip(gaps) {
             gap_notes.note(gaps);
         }
-        let whole = |(question, answer): (Question, ReadAnswer)| {
-            Some((question, answer.into_step()?.ok().filter(|page| page.done == 1)?))
+        let whole = |(question, answer)| match answer {
+            ReadAnswer::Step(Ok(page)) if page.done == 1 => Some((question, *page)),
+            _ => None,
         };
         let follow_up = ahead.follow_up(&pages);
         let answers =

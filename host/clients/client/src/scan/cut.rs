@@ -114,9 +114,8 @@ impl Owners {
         let mut ends = BTreeMap::new();
         let mut index = u64::MAX;
         let mut rounds = 0;
-        let may_ask_log =
-            self.client.is_partial && self.client.cluster_version().await?.has_partial_parts();
-        let request = if may_ask_log { ReadRequest::PartialEnds } else { ReadRequest::Ends };
+        let is_partial = self.client.is_partial;
+        let request = |partitions| ReadRequest::Ends { partitions, is_partial };
         let failures = loop {
             let mut failures: BTreeMap<String, Failed> = BTreeMap::new();
             let mut running: BTreeMap<NodeId, &Member> = BTreeMap::new();

@@ -131,7 +131,7 @@ impl Client {
         &self,
         selection: Selection,
     ) -> Result<Vec<(String, Tick)>, ClientError> {
-        let last = Wanted::last(self.counting);
+        let last = Wanted::Last(self.counting);
         let mut pages = self.open(&selection, last, &[last]).await?;
         let mut all = Vec::new();
         let owned = |(name, tick): (&str, Tick)| (name.to_owned(), tick);
@@ -145,7 +145,7 @@ impl Client {
         &self,
         selection: Selection,
     ) -> Result<Vec<(String, Summary)>, ClientError> {
-        let wanted = Wanted::summaries(self.counting);
+        let wanted = Wanted::Summaries(self.counting);
         let pages = self.open(&selection, wanted, &[wanted]).await?;
         let rows = pages.summaries(self.counting).await?.rows;
         Ok(rows.into_iter().map(|(_, name, summary)| (name, summary)).collect())

@@ -4,7 +4,7 @@
 use super::owners::Owners;
 use super::pages::Pages;
 use super::{Count, KindSet, TimeRange};
-use crate::connection::ask::{answer, if_supported};
+use crate::connection::ask::answer;
 use crate::message::{Missing, ReadAnswer, ReadRequest, Request, Response};
 use crate::query::{Summaries, Summary};
 use crate::{Client, ClientError};
@@ -25,11 +25,8 @@ pub struct Totals {
 impl Client {
     /// The numbers of symbols and ticks in each table.
     pub async fn totals(&self) -> Result<Totals, ClientError> {
-        let counted = async { self.pages_of_all(Wanted::Count).await?.counts().await };
-        if self.has_many_symbols().await?
-            && let Some(totals) = if_supported(counted.await)?
-        {
-            return Ok(totals);
+        if self.has_many_symbols().await? {
+            return self.pages_of_all(Wanted::Count).await?.counts().await;
         }
         let Summaries { rows, missing } = self.summaries_at_once().await?;
         let mut tables = BTreeMap::<u16, Count>::new();
@@ -41,15 +38,9 @@ impl Client {
 
     /// The summary of every symbol in every table.
     pub async fn summaries(&self) -> Result<Summaries, ClientError> {
-        let paged =
-            async { self.pages_of_all(Wanted::Summaries).await?.summaries(self.counting).await };
-        if self.counting != Counting::default() {
-            return paged.await;
-        }
-        if self.has_many_symbols().await?
-            && let Some(summaries) = if_supported(paged.await)?
-        {
-            return Ok(summaries);
+        if self.counting != Counting::default() || self.has_many_symbols().await? {
+            let pages = self.pages_of_all(Wanted::Summaries(self.counting)).await?;
+            return pages.summaries(self.counting).await;
         }
         self.summaries_at_once().await
     }
@@ -61,7 +52,7 @@ impl Client {
         &self,
         mut take: impl FnMut(u16, String, Summary),
     ) -> Result<(), ClientError> {
-        let mut pages = self.pages_of_all(Wanted::Summaries).await?;
+        let mut pages = self.pages_of_all(Wanted::Summaries(Counting::default())).await?;
         pages
             .all(|page| {
                 for (table, _, name, summary) in page.summaries {
@@ -78,9 +69,7 @@ impl Client {
 
     async fn has_many_symbols(&self) -> Result<bool, ClientError> {
         let request = ReadRequest::List { prefix: String::new(), from: u32::MAX, issued: Some(0) };
-        let Some(response) = if_supported(self.ask(Request::Read(request)).await)? else {
-            return Ok(false);
-        };
+        let response = self.ask(Request::Read(request)).await?;
         let issued = answer!(response, Response::Read(ReadAnswer::List { issued, .. }) => issued)?;
         Ok(issued as usize > SCAN_SYMBOLS_MAX)
     }

@@ -5,7 +5,7 @@ use super::owners::{Failed, Owners, running_owner};
 use super::{Cut, Progress, Totals, cut};
 use crate::ClientError;
 use crate::connection::ask::impossible;
-use crate::message::{Missing, ReadRequest};
+use crate::message::{Missing, ReadAnswer, ReadRequest};
 use crate::query::{Summaries, mismatch};
 use core::ops::ControlFlow;
 use futures_util::StreamExt;
@@ -153,14 +153,7 @@ impl Pages {
                 Ok(_) => return Err(mismatch()),
                 Err(failed) => failed,
             };
-            let older = match self.progress.question.wanted {
-                Wanted::Chunks(columns) => Some(Wanted::Ticks(columns)),
-                Wanted::PresentSummaries | Wanted::Spans => Some(Wanted::Summaries),
-                _ => None,
-            };
-            if let (Some(older), ClientError::Unsupported(_)) = (older, &failed.error) {
-                self.progress.question.wanted = older;
-            } else if self.owners.client.is_partial && failed.is_silent() {
+            if self.owners.client.is_partial && failed.is_silent() {
                 self.missing.push(failed.missing());
                 self.progress.skip_owner(&self.owners.view);
             } else if failed.may_pass() && Instant::now() < until {
@@ -209,8 +202,9 @@ impl Pages {
             Ok(answer) => answer,
             Err(failed) => return Ok(Err(failed)),
         };
-        match answer.into_step().ok_or_else(mismatch)? {
-            Ok(page) => Ok(Ok(page)),
+        let ReadAnswer::Step(page) = answer else { return Err(mismatch()) };
+        match page {
+            Ok(page) => Ok(Ok(*page)),
             Err(moved @ StepError::Moved(_)) => Ok(Err(Failed::moving(owner, moved.to_string()))),
             Err(StepError::WrongUnit(text)) => Err(impossible(text)),
             Err(gone) => Err(ClientError::Failed(gone.to_string())),
@@ -219,7 +213,7 @@ impl Pages {
 
     /// Sums up the ticks instead of reading them.
     pub async fn summaries(mut self, counting: Counting) -> Result<Summaries, ClientError> {
-        self.progress.question.wanted = Wanted::summaries(counting);
+        self.progress.question.wanted = Wanted::Summaries(counting);
         let mut rows = Vec::new();
         let row = |(table, _, name, summary)| (table, name, summary);
         self.all(|page| rows.extend(page.summaries.into_iter().map(row))).await?;

@@ -117,11 +117,10 @@ impl Progress {
             Wanted::Ticks(columns) => page.block.has_columns(columns),
             // The columns of chunks are checked when they are decoded.
             Wanted::Chunks(columns) => !page.chunks.is_empty() || page.block.has_columns(columns),
-            Wanted::Last | Wanted::CountedLast(_) | Wanted::Tail(_) | Wanted::First(_) => {
+            Wanted::Last(_) | Wanted::Tail(_) | Wanted::First(_) => {
                 page.block.has_columns(super::ColumnSet::ALL)
             }
-            Wanted::Summaries
-            | Wanted::CountedSummaries(_)
+            Wanted::Summaries(_)
             | Wanted::PresentSummaries
             | Wanted::Spans
             | Wanted::Bars { .. }

@@ -146,15 +146,10 @@ impl Deletions {
         let mut earlier = VecDeque::new();
         let mut known = taken.max(start);
         if taken < start {
-            let listed = if_supported(between(&client, &wanted, taken, start).await)?;
-            let remembered = if_supported(client.deletions().await)?;
-            // An older cluster tells only that there were deletions.
-            let unknown = remembered.map_or(0, |all| match (&listed, all.list.last()) {
-                (None, Some((last, _))) => *last,
-                _ => all.forgotten,
-            });
+            let listed = between(&client, &wanted, taken, start).await?;
+            let unknown = client.deletions().await?.forgotten;
             earlier.extend((unknown > taken).then_some((unknown, Event::UnknownDeletions)));
-            earlier.extend(listed.into_iter().flatten());
+            earlier.extend(listed);
         }
         let searched = Arc::new(AtomicU64::new(known));
         let progress = Arc::clone(&searched);

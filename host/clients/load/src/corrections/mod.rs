@@ -161,10 +161,6 @@ fn carry_out(cluster: Blocking<'_>, name: &str, changes: &Changes) -> Result<(),
     if let Some(why) = view.placement().hinders_deletion(partition) {
         return Err(ClientError::Failed(why));
     }
-    // Older nodes would save sums that count such a trade for everything.
-    if added.iter().any(|trade| limits_of(trade.kind, trade.flags, trade.user) != 0) {
-        cluster.persist(|| client.check_version(Version::CHECKS))?;
-    }
     if !added.is_empty() {
         store(cluster, added)?;
     }

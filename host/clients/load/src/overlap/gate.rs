@@ -62,14 +62,6 @@ impl FedBefore {
     }
 }
 
-/// Older nodes count all trades, and would keep those sums in their checkpoints after an upgrade.
-#[cold]
-fn check_conditions(sending: &mut Sending<'_>) -> Result<(), OverlapError> {
-    let check =
-        |client: Client| async move { client.patient().check_version(Version::CHECKS).await };
-    sending.ask(check).map_err(OverlapError::SaleConditions)
-}
-
 /// Which ticks a gate sends. All modes but the first compare the input with the stored ticks.
 #[derive(Default)]
 enum Mode<'a> {
@@ -136,8 +128,6 @@ pub struct Gate<'a> {
     footprint: Footprint,
     counts: Counts,
     rows_read: u64,
-    /// Whether all nodes are known to count trades by their sale conditions.
-    takes_conditions: bool,
 }
 
 impl<'a> Gate<'a> {
@@ -392,10 +382,6 @@ impl<'a> Gate<'a> {
         names: Names<'_>,
         tick: &Tick,
     ) -> Result<(), OverlapError> {
-        if limits_of(tick.kind, tick.flags, tick.user) != 0 && !self.takes_conditions {
-            check_conditions(sending)?;
-            self.takes_conditions = true;
-        }
         self.footprint.extent.add(tick);
         self.footprint.quoted.add_sent(tick);
         self.footprint.sent.count(tick);

@@ -126,9 +126,6 @@ pub enum OverlapError {
     /// The cluster does not give its ticks.
     #[error("cannot compare with the stored ticks: {0}")]
     Cluster(#[from] ClientError),
-    /// Not all nodes are known to count trades by their sale conditions.
-    #[error("trades with sale conditions need this version on all nodes: {0}")]
-    SaleConditions(#[source] ClientError),
     /// The temporary files have no room.
     #[error(
         "a temporary file for the comparison has failed: {0}; set TMPDIR to a folder with room"

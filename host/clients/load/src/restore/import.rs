@@ -168,19 +168,10 @@ impl Import {
         }
         let mut misleads = recorded.is_some();
         if let Some(from) = from {
-            match client.deletions().await {
-                // Nodes that are too old to list deletions cannot scan for a comparison either.
-                Err(ClientError::Unsupported(_)) => {}
-                known => {
-                    let has_deleted = !known?.list.is_empty();
-                    misleads |= has_deleted && !add || !from.is_whole(begin.view.placement());
-                    begin.risk = if add {
-                        has_deleted.then_some(Risk::Complete)
-                    } else {
-                        Some(Risk::Overtaken)
-                    };
-                }
-            }
+            let has_deleted = !client.deletions().await?.list.is_empty();
+            misleads |= has_deleted && !add || !from.is_whole(begin.view.placement());
+            begin.risk =
+                if add { has_deleted.then_some(Risk::Complete) } else { Some(Risk::Overtaken) };
         }
         if misleads && !again {
             begin.compare();
@@ -322,7 +313,7 @@ impl Import {
             let last_ns = times().map(|times| *times.end()).max().unwrap_or_default();
             let names = Vec::from_iter(totals.iter().map(|total| total.symbol.clone()));
             let selection = scan::Selection { table, ..scan::Selection::of(names) };
-            if client.cluster_version().await?.can_scan() && is_nanoseconds(first_ns) {
+            if is_nanoseconds(first_ns) {
                 let patient = client.within(SUMMARY_WITHIN);
                 let scan =
                     patient.uncounted_scan(None, selection.during(first_ns..=last_ns)).await?;

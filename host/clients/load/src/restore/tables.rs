@@ -1,7 +1,7 @@
 //! Gives the tables of a snapshot or a journal their names in the cluster that gets the ticks.
 
 use zepto_client::tables::{Table, TableError, Tables};
-use zepto_client::{Client, ClientError, if_supported};
+use zepto_client::{Client, ClientError};
 
 /// Why tables do not get their names.
 #[derive(Debug, thiserror::Error)]
@@ -41,11 +41,11 @@ impl Naming {
     /// Compares the names in the files with those of a cluster. Changes nothing.
     ///
     /// # Errors
-    /// They contradict each other, or the files have names and a node knows none.
+    /// They contradict each other, or no node answers.
     pub async fn compare(client: &Client, wanted: &Tables) -> Result<Self, NamingError> {
         let mut known = match wanted.is_empty() {
-            // Files without names must not wait for a cluster to reach a newer version.
-            true => if_supported(client.tables_at_node().await)?.unwrap_or_default(),
+            // Files without names need no leader.
+            true => client.tables_at_node().await?,
             false => client.tables().await?,
         };
         let mut new = Vec::new();

@@ -21,8 +21,8 @@ struct Led {
 
 impl Led {
     /// Three members with their shares of 64 partitions in two copies.
-    fn of_version(version: Version) -> Self {
-        let mut log = Log::of_version(version, 6, 2);
+    fn new() -> Self {
+        let mut log = Log::new(6, 2);
         for name in ["a", "b", "c"] {
             log.join(name, 1);
             log.balance();
@@ -30,10 +30,6 @@ impl Led {
         let mut led = Self { log, plugin: Plugin::default() };
         led.settle(&says(Rest::Stays, &[]));
         led
-    }
-
-    fn new() -> Self {
-        Self::of_version(Version::PLUGINS)
     }
 
     /// Lets the leader decide, and ends its questions with `outcome`. Returns their reasons.
@@ -145,27 +141,25 @@ fn restarted_or_changed_strategy_is_asked_at_once() {
 
 #[test]
 fn empty_plan_moves_only_what_is_needed() {
-    for version in [Version::JOBS, Version::PLUGINS] {
-        let mut led = Led::of_version(version);
-        let nothing = says(Rest::Stays, &[]);
-        let before = led.assignments();
-        led.log.join("d", 1);
-        assert_eq!(led.settle(&nothing), [Reason::Changed(Trigger::Joined(D))]);
-        assert_eq!(awaited(&led.log.0.placement, D, &led.log.guide()), 0, "d is ready");
-        assert_eq!(led.new_leader().settle(&FAILS), [Reason::Again]);
-        assert_eq!(led.assignments(), before);
+    let mut led = Led::new();
+    let nothing = says(Rest::Stays, &[]);
+    let before = led.assignments();
+    led.log.join("d", 1);
+    assert_eq!(led.settle(&nothing), [Reason::Changed(Trigger::Joined(D))]);
+    assert_eq!(awaited(&led.log.0.placement, D, &led.log.guide()), 0, "d is ready");
+    assert_eq!(led.new_leader().settle(&FAILS), [Reason::Again]);
+    assert_eq!(led.assignments(), before);
 
-        led.log.run(&Command::Pin { partition: PartitionId(0), node: D });
-        led.settle(&nothing);
-        assert_eq!(led.log.held(D), (1, 1));
-        let incarnation = Incarnation(1);
-        led.log.run(&Command::Leave { node: A, incarnation });
-        led.settle(&nothing);
-        assert_eq!(led.log.held(A), (0, 0));
-        led.log.run(&Command::DeclareDead { node: B, incarnation });
-        led.settle(&nothing);
-        assert_eq!((led.log.held(NodeId(3)).1, led.log.held(D).1), (64, 64));
-    }
+    led.log.run(&Command::Pin { partition: PartitionId(0), node: D });
+    led.settle(&nothing);
+    assert_eq!(led.log.held(D), (1, 1));
+    let incarnation = Incarnation(1);
+    led.log.run(&Command::Leave { node: A, incarnation });
+    led.settle(&nothing);
+    assert_eq!(led.log.held(A), (0, 0));
+    led.log.run(&Command::DeclareDead { node: B, incarnation });
+    led.settle(&nothing);
+    assert_eq!((led.log.held(NodeId(3)).1, led.log.held(D).1), (64, 64));
 }
 
 #[test]

@@ -162,11 +162,6 @@ impl<'a> Inputs<'a> {
         self.folders.values().flat_map(|folder| &folder.saved)
     }
 
-    /// Whether a snapshot has ticks that a partition awaits, or a missing node may have one.
-    pub(crate) fn may_get_part(&self, partition: PartitionId, awaited: &Awaited) -> bool {
-        !matches!(choice::choose(self, partition, awaited, &Chosen::default()), Choice::Nothing)
-    }
-
     pub(crate) fn saved(&self, source: &Source) -> Option<&'a Saved> {
         let folder = self.folders.get(&source.node)?;
         folder.saved.iter().find(|saved| saved.offer.snapshot == source.snapshot)

@@ -1,11 +1,10 @@
 //! One node, its folder, and the decisions about both. The simulator has several nodes.
 
 use super::*;
-use crate::compat::next_before_returns;
 use crate::recovery::files::{Unsaved, Writer, replaced, rotated};
+use crate::replay::EarlierVersions;
 use crate::topology::auto_restores::Outcome;
-use crate::topology::restores::RestoreEnd;
-use crate::topology::restores::RestoreStep;
+use crate::topology::restores::{RestoreEnd, RestorePart, RestoreStep};
 use crate::topology::snapshots::SnapshotStep;
 use crate::topology::{Applied, Command, Topology};
 use zepto_abi::{Epoch, Incarnation};
@@ -37,7 +36,7 @@ impl World {
     }
 
     fn new(which: RestorePolicy) -> Self {
-        Self::of(Version::RETURNS, which)
+        Self::of(Version::NEWEST, which)
     }
 
     fn placement(&self) -> &Placement {
@@ -89,7 +88,6 @@ impl World {
             stop: is_stop.then(|| (0..4).map(|p| (PartitionId(p), 1 + ticks / 4)).collect()),
             partitions: Partitions::all(4),
             of: 4,
-            feeds: Vec::new(),
         };
         let writer = is_stop.then(|| self.writer());
         self.folder.saved.push(Saved {
@@ -308,22 +306,41 @@ fn files_of_another_cluster_are_never_deleted_and_begin_a_new_one() {
     assert!(world.deleted().is_empty());
 }
 
-#[test]
-fn older_cluster_restores_once_and_is_upgraded_afterwards() {
-    let mut world = World::of(Version::PLACEMENT_NEWS, RestorePolicy::Stopped);
-    let decide = |world: &World| {
-        world.with_input(|input| next_before_returns(input, &world.topology.snapshots.restores))
-    };
-    let restore = |step| Command::Snapshot(Box::new(SnapshotStep::Restore(step)));
+/// An early log whose node has started after a stop, and has begun to restore that.
+fn early_restore() -> World {
+    let mut world = World::of(Version::COPIES, RestorePolicy::Stopped);
     world.save("stop1", 8);
-    assert_eq!(decide(&world), None, "nothing is lost");
     world.start();
-    world.apply(restore(decide(&world).unwrap()));
-    assert_eq!(decide(&world), None);
+    let part = RestorePart {
+        node: NODE,
+        snapshot: "stop1".into(),
+        cut_ms: 1,
+        is_stop: true,
+        partitions: Partitions::all(4),
+        end: None,
+    };
+    let parts = vec![part];
+    let begin = RestoreStep::Begin { at_ms: 1, is_foreign: false, parts, feeds: Vec::new() };
+    world.apply(Command::Snapshot(Box::new(SnapshotStep::Restore(begin))));
+    world
+}
+
+#[test]
+fn early_log_restores_once_and_is_upgraded_afterwards() {
+    let mut world = early_restore();
     let upgrade = Command::Upgrade { version: Version::RETURNS };
     assert!(matches!(world.try_to(&upgrade), Applied::Refused(_)));
     let id = world.topology.snapshots.restores.iter().next().unwrap().id;
-    world.apply(restore(RestoreStep::End { id, node: NODE, end: RestoreEnd::Complete(8) }));
+    let end = RestoreStep::End { id, node: NODE, end: RestoreEnd::Complete(8) };
+    world.apply(Command::Snapshot(Box::new(SnapshotStep::Restore(end))));
     world.apply(upgrade);
     assert_eq!(world.finish(), None, "they are there");
+}
+
+#[test]
+fn restore_that_an_earlier_release_was_killed_in_begins_again() {
+    let mut world = early_restore();
+    world.apply(Command::Upgrade { version: Version::SERVED });
+    world.start();
+    assert_eq!(world.finish().map(|(snapshot, _)| snapshot), Some("stop1".into()));
 }

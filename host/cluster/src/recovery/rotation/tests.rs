@@ -26,7 +26,7 @@ impl World {
         };
         let create = JournalStep::Create { cluster: CLUSTER, bits: 1, copies: 1 };
         world.apply(Command::Journal(Box::new(create)));
-        world.try_to(&Command::Upgrade { version: Version::JOURNAL });
+        world.try_to(&Command::Upgrade { version: Version::NEWEST });
         world.start(Condition::Whole);
         world
     }
@@ -84,7 +84,6 @@ impl World {
             partitions: ends.iter().map(|(partition, _)| *partition).collect(),
             stop: Some(ends),
             of: 2,
-            feeds: Vec::new(),
         };
         let writer = Some(Writer { node: NODE, incarnation: self.incarnation, generation: 0 });
         self.saved.push(Saved { offer, ticks, is_scheduled: false, writer, absence: None });

@@ -28,7 +28,7 @@ use zepto_core::limits::IN_SYNC_MAX;
 use zepto_core::partitions::Partitions;
 
 /// The automatic restore that is running, and the history of all partitions. Empty before
-/// [`Version::RETURNS`](zepto_core::version::Version::RETURNS).
+/// [`RETURNS`](crate::replay::EarlierVersions::RETURNS).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AutoRestores {
     /// By partition.

@@ -5,11 +5,13 @@ use super::{
     Done, End, Ending, Job, JobId, Jobs, Move, Obstacle, Plan, Purpose, Requester, Role, Trigger,
     held_by_leaving,
 };
+use crate::replay::EarlierVersions;
 use crate::topology::{Balancing, ChangeKind, MemberState, Placement};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zepto_abi::{Epoch, NodeId, PartitionId};
 use zepto_core::limits::{JOB_TEXT_BYTES_MAX, MOVE_ATTEMPTS};
+use zepto_core::version::Version;
 
 type Result<T = Vec<Event>> = core::result::Result<T, Refused>;
 
@@ -17,7 +19,8 @@ impl Topology {
     /// Begins the moves of a plan, or refuses all of it.
     pub(in super::super) fn plan(&mut self, epoch: Epoch, plan: &Plan) -> Result {
         self.check_plan(plan)?;
-        let id = if self.version.has_chunks() { self.jobs.next_id(epoch) } else { JobId(epoch.0) };
+        let id =
+            if self.version >= Version::CHUNKS { self.jobs.next_id(epoch) } else { JobId(epoch.0) };
         // Operators know their job by the index of its entry.
         if id.0 != epoch.0 && plan.purpose != Purpose::Balance {
             return Err(invalid("another job has begun at the same moment; try again"));
@@ -26,7 +29,7 @@ impl Topology {
         for (node, incarnation) in &plan.leave {
             events.extend(self.placement.leave(*node, *incarnation)?);
             self.placement.cancel_moves_to(*node);
-            self.placement.drained.extend(self.version.weighs_disks().then_some(*node));
+            self.placement.drained.extend((self.version >= Version::DISKS).then_some(*node));
         }
         let jobs = Arc::make_mut(&mut self.jobs);
         // What the cluster has planned and not begun is replaced.
@@ -41,7 +44,7 @@ impl Topology {
             return Ok(events);
         }
         // Members of earlier versions let a job keep the reasons of its earlier plans.
-        let renews_reason = self.version.keeps_plugins() && plan.purpose == Purpose::Balance;
+        let renews_reason = self.version >= Version::PLUGINS && plan.purpose == Purpose::Balance;
         let is_again = renews_reason && plan.asked_by != Requester::Cluster && !jobs.is_due();
         let changed = jobs.changed;
         let is_relief = self.placement.counts_bytes() && plan.is_relief();
@@ -145,7 +148,7 @@ impl Topology {
         let jobs = Arc::make_mut(&mut self.jobs);
         let job = running(jobs, id)?;
         // A member may have died since the leader found nothing left.
-        let has_more = self.version.checks_ends_of_jobs() && job.left(&self.placement) > 0;
+        let has_more = self.version >= Version::BLANK && job.left(&self.placement) > 0;
         if has_more || !job.open.is_empty() {
             return Err(Refused::Invalid(format!("job {id} still has moves")));
         }
@@ -178,7 +181,7 @@ impl Topology {
                 for one in job.open.values() {
                     self.placement.cancel_move(epoch, one.planned.partition, one.planned.to);
                 }
-                if self.version.fences_stopped_moves() {
+                if self.version >= Version::CHECKS {
                     job.fence_moves(epoch, &mut self.placement);
                 }
                 job.partitions =
@@ -199,7 +202,7 @@ impl Topology {
     /// after a pause, and failed ones are tried again when it ends.
     pub(in super::super) fn set_balancing(&mut self, epoch: Epoch, balancing: Balancing) {
         self.balancing = balancing;
-        if !self.version.keeps_jobs() {
+        if self.version < Version::JOBS {
             return;
         }
         for job in Arc::make_mut(&mut self.jobs).list.iter_mut().filter(|job| job.end.is_none()) {
@@ -212,7 +215,7 @@ impl Topology {
                 self.placement.cancel_move(epoch, one.planned.partition, one.planned.to);
                 one.session = Epoch(0);
             }
-            if self.version.fences_stopped_moves() {
+            if self.version >= Version::CHECKS {
                 job.fence_moves(epoch, &mut self.placement);
             }
         }
@@ -224,7 +227,7 @@ impl Topology {
             command,
             Command::Recovery(_) | Command::KeepDrain { .. } | Command::Writer { .. }
         );
-        if !self.version.keeps_jobs() || command.leaves_placement() || is_note {
+        if self.version < Version::JOBS || command.leaves_placement() || is_note {
             return;
         }
         self.placed = epoch.0;

@@ -63,10 +63,10 @@ pub enum Trigger {
     /// An operator changed weights, zones or pins.
     Rules,
     /// Nothing has changed, and the strategy was asked again. Since
-    /// [`Version::PLUGINS`](zepto_core::version::Version::PLUGINS).
+    /// [`PLUGINS`](crate::replay::EarlierVersions::PLUGINS).
     Again,
     /// The room on the disk of a member has changed. Since
-    /// [`Version::CHECKS`](zepto_core::version::Version::CHECKS).
+    /// [`CHECKS`](crate::replay::EarlierVersions::CHECKS).
     Room,
 }
 

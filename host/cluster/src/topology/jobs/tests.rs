@@ -1,6 +1,7 @@
 //! Tests of jobs: how moves advance, fail, are cancelled and undone.
 
 use super::*;
+use crate::replay::EarlierVersions;
 use crate::topology::{Applied, Balancing, Command, Event, Refused, Topology};
 use zepto_core::limits::MOVE_ATTEMPTS;
 use zepto_core::version::Version;

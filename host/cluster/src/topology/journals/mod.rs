@@ -8,6 +8,7 @@
 
 use super::history::{History, HistoryStep};
 use super::{Event, Member, MemberState, Placement, Refused, Topology};
+use crate::replay::EarlierVersions;
 pub use zepto_core::journaled::{Condition, IncarnationRecord, OfferedCopy};
 use zepto_core::limits::{IN_SYNC_MAX, JOURNAL_INCARNATIONS_MAX};
 
@@ -120,18 +121,17 @@ pub enum JournalStep {
 }
 
 impl JournalStep {
-    /// The entry with the offer of a member, in a cluster of some version.
+    /// The entry with the offer of a member.
     pub fn offering(
         node: NodeId,
         incarnation: Incarnation,
         offer: Offer,
         holed: Vec<HoledCopy>,
-        version: Version,
     ) -> Self {
-        match (holed.is_empty(), version.has_chunks()) {
-            (true, _) => Self::Offer { node, incarnation, offer },
-            (false, true) => Self::HoledOffer { node, incarnation, offer, holed },
-            (false, false) => Self::Offer { node, incarnation, offer: offer.without_holes(&holed) },
+        if holed.is_empty() {
+            Self::Offer { node, incarnation, offer }
+        } else {
+            Self::HoledOffer { node, incarnation, offer, holed }
         }
     }
 
@@ -405,7 +405,7 @@ impl Placement {
             offer.copies.retain(|copy| copy.partition != partition);
         }
         // An eligible holder without a copy would prove that the partition is empty.
-        if version.releases_dropped_holders() {
+        if version >= Version::CHECKS {
             journals.remove_eligible(node, partition);
         }
     }
@@ -425,7 +425,7 @@ impl Placement {
                 let assignment = &self.assignments[copy.partition.0 as usize];
                 // Keep the copy as a source for repairs: the owner may yet turn out to be dead, and
                 // its journal to have holes.
-                let may_repair = version.has_chunks()
+                let may_repair = version >= Version::CHUNKS
                     && !assignment.holds(*node)
                     && assignment.in_sync().count() < self.copies.into();
                 self.journals.is_eligible(*node, copy.partition)

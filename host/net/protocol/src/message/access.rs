@@ -107,35 +107,7 @@ pub struct Whoami {
     pub problems: Vec<String>,
 }
 
-/// The group of callers that a request is meant for. Nodes go by the finer [`Role`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
-    /// Any client. The request changes nothing.
-    Read,
-    /// Producers of ticks.
-    Write,
-    /// Operators.
-    Operate,
-    /// Other nodes.
-    Peer,
-}
-
 impl Request {
-    /// The group of this request, as released programs know it.
-    pub fn access(&self) -> Access {
-        match (self, self.role()) {
-            (Self::Intern { .. } | Self::Writer(..), _) => Access::Write,
-            (Self::FeedPositions | Self::Writers | Self::ProducerNames, _)
-            | (Self::HashAt(_) | Self::ReadAt(..), _)
-            | (Self::Delete(super::DeleteRequest { is_dry: true, .. }), _)
-            | (Self::Deploy(DeployRequest::Report { .. }), _)
-            | (_, Role::Monitor | Role::Reader) => Access::Read,
-            (Self::Operate(_), _) | (_, Role::Operator | Role::Admin) => Access::Operate,
-            (_, Role::Producer) => Access::Write,
-            (_, Role::Node) => Access::Peer,
-        }
-    }
-
     /// The lowest role that may send this request.
     pub fn role(&self) -> Role {
         match self {
@@ -143,19 +115,13 @@ impl Request {
             | Self::Leader
             | Self::Version
             | Self::Status
-            | Self::Commit
-            | Self::SecondCluster
             | Self::Activity
-            | Self::WaitingProducers
             | Self::Links
-            | Self::Notices
             | Self::Clients
             | Self::Recovery
-            | Self::Placement { .. }
-            | Self::PlacementNews { .. }
-            | Self::News(_)
+            | Self::Report { .. }
+            | Self::Placement(_)
             | Self::Gaps { series: None }
-            | Self::Emptied
             | Self::Retention
             | Self::Journal
             | Self::History(HistoryRequest::Status { .. } | HistoryRequest::Space)
@@ -202,8 +168,8 @@ impl Request {
             | Self::SilenceOf { .. }
             | Self::SubQuery(_)
             | Self::RestrictedStep(..)
-            | Self::OfferLane(_)
             | Self::Copies
+            | Self::Notices
             | Self::SyncNode { .. }
             | Self::ProducerNumbers(_)
             | Self::Cut(_)
@@ -291,9 +257,7 @@ impl SnapshotRequest {
             | Self::Write { .. }
             | Self::Files { .. }
             | Self::Seal { .. }
-            | Self::Stored
             | Self::Parts
-            | Self::Offers
             | Self::Folder => Role::Node,
         }
     }

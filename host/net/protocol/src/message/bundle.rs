@@ -46,7 +46,8 @@ impl Questions {
     /// The question after the first ones, if the first answer says from where a book is built. It
     /// begins there.
     pub fn follow_up(&self, answers: &[ReadAnswer]) -> Option<Question> {
-        let ReadAnswer::Book(_, start) = answers.first()? else { return None };
+        let ReadAnswer::Step(Ok(page)) = answers.first()? else { return None };
+        let start = page.book.as_ref()?;
         let mut question = self.then?;
         question.times.from_ns = start.from_ns();
         Some(question)

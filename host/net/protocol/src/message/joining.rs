@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use zepto_core::Incarnation;
+use zepto_core::version::Version;
 
 /// The state of a node, for another node that wants to found a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,4 +39,6 @@ pub struct JoinRequest {
     pub cluster: Option<u128>,
     /// Id of its file of the control log.
     pub voter: u64,
+    /// The newest cluster version that its program knows.
+    pub knows: Version,
 }

@@ -1,10 +1,9 @@
 //! The messages between nodes and clients: requests, answers, and their encoding.
 //!
-//! The encoding is postcard, after one byte for its version. Variants are only added at the end,
-//! and fields of a released message never change, because programs of different releases
-//! communicate. [`Request::since`] is the version that a peer needs for a request, and
-//! [`Request::role`] says who may send it. A message comes from outside: decoding it may fail,
-//! and its receiver checks every limit again.
+//! Variants and fields travel by name, so programs of one protocol work together although one has
+//! more of them; `encoding.rs` has the rules for an addition. [`Request::role`] says who may send a
+//! request. A message comes from outside: decoding it may fail, and its receiver checks every limit
+//! again.
 
 mod access;
 mod bundle;
@@ -24,13 +23,13 @@ mod recovery;
 mod snapshots;
 mod status;
 
-pub use access::{Access, Restriction, Role, Whoami};
+pub use access::{Restriction, Role, Whoami};
 pub use bundle::{
     BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, GapsAround, Questions,
     SeriesAtCut,
 };
 pub use clients::{AccessEnd, ClientGroup, ClientKey, ClientWork, Clients};
-pub use encoding::{MessageError, VERSION, decode, encode};
+pub use encoding::{MessageError, VERSION, decode, decode_request, encode};
 pub use history::{
     HistoryAnswer, HistoryRequest, HistoryStatus, Keep, OldTicks, Shortfall, SpaceStatus,
 };
@@ -43,8 +42,8 @@ pub use journal::{
     CutRequest, DeleteRequest, Deleted, JournalCounters, JournalState, JournalStatus, MissingTicks,
     PartitionCut, Verification,
 };
-pub use lanes::{LaneOffer, LanePurpose, LaneRequest};
-pub use notices::{Expiring, Expiry, Notices};
+pub use lanes::{LanePurpose, LaneRequest};
+pub use notices::{AccessFiles, Expiring, Expiry, Notices};
 pub use operation::Operation;
 pub use plugins::{
     DeployAnswer, DeployNode, DeployReport, DeployRequest, ListedPlugin, ModulePart, PluginList,
@@ -55,7 +54,7 @@ pub use query::{
     partition_of,
 };
 pub use reading::{ReadAnswer, ReadRequest, SubscribeRequest};
-pub use recovery::{Forks, KnownDeletions, NewsRequest, RecoveryReport};
+pub use recovery::{Forks, KnownDeletions, PlacementRequest, RecoveryReport};
 pub use snapshots::{
     RestoreReport, SnapshotAnswer, SnapshotList, SnapshotParts, SnapshotReport, SnapshotRequest,
     StoredSnapshot,
@@ -86,13 +85,13 @@ pub enum Request {
     Ping,
     /// The state of the node, and what it knows about the others.
     Status,
-    /// The placement, once its index is above `after` or the time is up.
-    Placement {
-        /// The index that the sender has.
-        after: u64,
-        /// How long the answer may wait, in milliseconds.
-        wait_ms: u32,
+    /// The status with its diagnosis, for which the node also asks the other members.
+    Report {
+        /// Whether to list the snapshots, which makes all members read their folders.
+        with_snapshots: bool,
     },
+    /// The placement, once it is newer than that of the sender.
+    Placement(PlacementRequest),
     /// Ids for symbol names. New names get one.
     Intern {
         /// The names, at most `INTERN_BATCH_MAX`.
@@ -110,7 +109,7 @@ pub enum Request {
     /// The address of the log's leader.
     Leader,
     /// A message of the consensus, between the nodes that keep the log.
-    Consensus(Vec<u8>),
+    Consensus(#[serde(with = "serde_bytes")] Vec<u8>),
     /// How long this incarnation of a member has been silent.
     SilenceOf {
         /// The member.
@@ -129,8 +128,6 @@ pub enum Request {
     },
     /// A command about the plugins of the node.
     Plugin(PluginRequest),
-    /// Opens a lane over a transport whose ends exchange the addresses of their memory.
-    OfferLane(LaneOffer),
     /// The version of the cluster, and that of the node's program.
     Version,
     /// How far feeds got.
@@ -170,19 +167,10 @@ pub enum Request {
         #[serde(deserialize_with = "bounded_names")]
         lost: Vec<String>,
     },
-    /// Partitions that began empty again since the node's start, because no copy was left.
-    Emptied,
     /// Which acknowledged ticks an answer may lack.
     Gaps {
         /// The table and the name of a symbol; `None` for all symbols.
         series: Option<(u16, String)>,
-    },
-    /// Like [`Request::Placement`], but an unchanged placement is not sent again.
-    PlacementNews {
-        /// The index that the sender has.
-        after: u64,
-        /// How long the answer may wait, in milliseconds.
-        wait_ms: u32,
     },
     /// Which ticks the node drops to make room.
     Retention,
@@ -209,11 +197,6 @@ pub enum Request {
     Read(ReadRequest),
     /// A request of a reader, which this node passes on to another one.
     ReadAt(NodeId, ReadRequest),
-    /// The commit that the node's program was built from. Programs of release 0.1.0 refuse it as
-    /// malformed, even those that know the version of [`Request::since`].
-    Commit,
-    /// The second cluster that the node knows of.
-    SecondCluster,
     /// Tells a node that another cluster has it as a member.
     NoteSecondCluster(Box<SecondCluster>),
     /// Losses and disks.
@@ -252,12 +235,8 @@ pub enum Request {
     Activity,
     /// The number of a producer's last tick in each partition that the node owns.
     ProducerNumbers(zepto_core::ProducerId),
-    /// Like [`Request::PlacementNews`], but forks that the client does not know come first.
-    News(NewsRequest),
     /// The names of producers.
     ProducerNames,
-    /// How many producers wait for a place in the shards of the node.
-    WaitingProducers,
     /// Has the control log keep the books that a feed has mixed.
     NoteMixtures(Vec<Mixture>),
     /// The times in which books are mixed.
@@ -271,7 +250,7 @@ pub enum Request {
     },
     /// Which members get the requests and ticks of the node.
     Links,
-    /// What the node has to tell its operator beside its status.
+    /// What the node adds to the report of another one.
     Notices,
     /// The requests of a small read.
     Bundle(Box<Bundle>),
@@ -282,76 +261,6 @@ pub enum Request {
     },
     /// The producers and subscribers of the node. The answer takes [`Clients::COUNTED_FOR`].
     Clients,
-}
-
-impl Request {
-    /// The first version that knows this request. It is not sent to older peers.
-    pub fn since(&self) -> Version {
-        match self {
-            Self::Version => Version::IN_LOG,
-            Self::FeedPositions | Self::KeepFeedPosition(_) => Version::FEED_POSITIONS,
-            Self::Writers => Version::WRITERS,
-            Self::Writer(_, step) => step.since(),
-            Self::Verify { .. } | Self::Fetch(_) => Version::CHUNKS,
-            Self::History(HistoryRequest::Space) => Version::CHECKS,
-            Self::History(_) => Version::HISTORY,
-            Self::Whoami(_) | Self::RestrictedStep(_) => Version::ROLES,
-            Self::Activity => Version::ACTIVITY,
-            Self::ProducerNumbers(_)
-            | Self::News(_)
-            | Self::ProducerNames
-            | Self::NoteMixtures(_)
-            | Self::Mixtures { .. }
-            | Self::Links
-            | Self::Notices
-            | Self::Clients
-            | Self::Bundle(_)
-            | Self::Tables { .. }
-            | Self::WaitingProducers => Version::CHECKS,
-            Self::Balance => Version::BALANCING,
-            Self::Jobs { .. }
-            | Self::Copies
-            | Self::Contents(_)
-            | Self::Loads { .. }
-            | Self::MakePlan { .. } => Version::JOBS,
-            Self::Snapshot(request) => request.since(),
-            Self::DecideAlone { .. } | Self::Emptied => Version::RECOVERY,
-            Self::Gaps { .. } => Version::GAPS,
-            Self::PlacementNews { .. } => Version::PLACEMENT_NEWS,
-            Self::Retention => Version::RETURNS,
-            Self::Outlook | Self::Plugins | Self::Deploy(_) => Version::PLUGINS,
-            Self::DeleteBelow(_)
-            | Self::DeletionsAfter { .. }
-            | Self::SubQuery(SubQuery::PartialSummary { .. }) => Version::CORRECTIONS,
-            Self::Read(request) | Self::ReadAt(_, request) => request.since(),
-            Self::Commit => Version::NULL_PRICES,
-            Self::SecondCluster
-            | Self::NoteSecondCluster(_)
-            | Self::Recovery
-            | Self::Deletions
-            | Self::HashAt(_) => Version::DISKS,
-            Self::Journal | Self::Sync | Self::SyncNode { .. } | Self::Delete(_) | Self::Cut(_) => {
-                Version::JOURNAL
-            }
-            Self::Query(Query { ask: QueryKind::Series { of, .. }, .. })
-            | Self::SubQuery(SubQuery::Series { of, .. }) => of.since(),
-            Self::Operate(operation) => operation.since(),
-            Self::Ping
-            | Self::Status
-            | Self::Placement { .. }
-            | Self::Intern { .. }
-            | Self::Query(Query { ask: QueryKind::Summary, .. })
-            | Self::SubQuery(SubQuery::Summary { .. })
-            | Self::OpenLane(_)
-            | Self::Join(_)
-            | Self::Leader
-            | Self::Consensus(_)
-            | Self::SilenceOf { .. }
-            | Self::Bootstrap { .. }
-            | Self::Plugin(PluginRequest::Reload { .. } | PluginRequest::Confirm)
-            | Self::OfferLane(_) => Version::FIRST,
-        }
-    }
 }
 
 /// The answer to a request of the same name.
@@ -366,9 +275,23 @@ pub enum Response {
     },
     /// To [`Request::Status`].
     Status(Box<Status>),
-    /// To [`Request::Placement`] and [`Request::PlacementNews`].
+    /// To [`Request::Report`].
+    Report {
+        /// The client's `Report`, as a message of its own.
+        #[serde(with = "serde_bytes")]
+        report: Vec<u8>,
+        /// Empty unless they were asked for, and listed in time.
+        snapshots: SnapshotList,
+    },
+    /// To a request that the node's program does not know, or not with all its options.
+    Unsupported {
+        /// What it does not know, and what to do.
+        why: String,
+    },
+    /// To [`Request::Placement`].
     Placement {
-        /// The placement; the old one if the time was up.
+        /// The placement.
+        #[serde(with = "zepto_core::packed")]
         placement: Box<Placement>,
         /// Number of issued symbol ids: every id below it exists.
         symbols: u32,
@@ -404,7 +327,7 @@ pub enum Response {
         address: Option<String>,
     },
     /// To [`Request::Consensus`].
-    Consensus(Vec<u8>),
+    Consensus(#[serde(with = "serde_bytes")] Vec<u8>),
     /// To [`Request::SilenceOf`].
     SilenceOf {
         /// Silence in milliseconds, as this node sees it; `None` if it never heard the member.
@@ -419,12 +342,7 @@ pub enum Response {
     FoundingState(FoundingState),
     /// To [`Request::Plugin`]: what was done.
     Plugin(String),
-    /// To [`Request::OfferLane`].
-    OfferLane {
-        /// Address of the receiver's memory; empty if the node uses another transport.
-        address: Vec<u8>,
-    },
-    /// To [`Request::Version`], and to requests for which the version of the cluster is too old.
+    /// To [`Request::Version`].
     Version {
         /// The version that the programs of all members know.
         cluster: Version,
@@ -434,6 +352,7 @@ pub enum Response {
     /// To [`Request::FeedPositions`].
     FeedPositions {
         /// The last position of each feed, the oldest first.
+        #[serde(with = "zepto_core::packed")]
         positions: Vec<FeedPosition>,
         /// Index of the newest placement.
         index: u64,
@@ -445,6 +364,7 @@ pub enum Response {
         /// Whether an operator has paused the balancing.
         balancing: Balancing,
         /// The placement.
+        #[serde(with = "zepto_core::packed")]
         placement: Box<Placement>,
     },
     /// To [`Request::Jobs`].
@@ -464,11 +384,9 @@ pub enum Response {
     Plan(Box<NamedPlan>),
     /// To [`Request::Snapshot`].
     Snapshot(SnapshotAnswer),
-    /// To [`Request::Emptied`]: the last ones, the newest first.
-    Emptied(Vec<Emptied>),
     /// To [`Request::Gaps`].
     Gaps(Gaps),
-    /// To [`Request::PlacementNews`], if the time was up.
+    /// To [`Request::Placement`], if the time was up.
     SamePlacement {
         /// The cluster.
         cluster: u128,
@@ -496,15 +414,8 @@ pub enum Response {
     Deploy(DeployAnswer),
     /// To [`Request::Read`] and [`Request::ReadAt`].
     Read(ReadAnswer),
-    /// To [`Request::Commit`].
-    Commit {
-        /// The node that answers.
-        node: NodeId,
-        /// The commit, if it is known.
-        commit: Option<String>,
-    },
-    /// To [`Request::SecondCluster`], and empty to [`Request::NoteSecondCluster`].
-    SecondCluster(Option<Box<SecondCluster>>),
+    /// To [`Request::NoteSecondCluster`] and [`Request::NoteMixtures`].
+    Noted,
     /// To [`Request::Recovery`].
     Recovery(Box<RecoveryReport>),
     /// To [`Request::Deletions`].
@@ -521,7 +432,12 @@ pub enum Response {
     /// To [`Request::Verify`].
     Verification(Box<Verification>),
     /// To [`Request::Fetch`].
-    Fetched(Result<Page, NoPage>),
+    Fetched {
+        /// The ticks.
+        page: Result<Page, NoPage>,
+        /// The cold holes that a new copy inherits, as far as they are within the page.
+        holes: Vec<zepto_store::cold::Bounds>,
+    },
     /// To [`Request::History`].
     History(HistoryAnswer),
     /// To [`Request::Whoami`].
@@ -530,21 +446,16 @@ pub enum Response {
     Activity(Box<Activity>),
     /// To [`Request::ProducerNumbers`].
     ProducerNumbers(Numbers),
-    /// To [`Request::News`].
+    /// To [`Request::Placement`], from a sender that does not know them all.
     Forks(Forks),
     /// To [`Request::ProducerNames`].
     ProducerNames(Vec<NamedWriter>),
-    /// To [`Request::WaitingProducers`].
-    WaitingProducers(u64),
-    /// To [`Request::Mixtures`], and empty to [`Request::NoteMixtures`].
+    /// To [`Request::Mixtures`].
     Mixtures(Vec<Mixture>),
-    /// To [`Request::Fetch`] of a new copy, which inherits these holes as far as they are within
-    /// the page. Only since [`Version::CHECKS`].
-    FetchedWithHoles(Box<Page>, Vec<zepto_store::cold::Bounds>),
     /// To [`Request::Links`].
     Links(Links),
     /// To [`Request::Notices`].
-    Notices(Notices),
+    Notices(Box<Notices>),
     /// To [`Request::Bundle`].
     Bundle(Box<BundleAnswer>),
     /// To [`Request::Tables`].

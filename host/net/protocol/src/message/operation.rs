@@ -3,7 +3,6 @@
 use super::NamedPlan;
 use serde::{Deserialize, Serialize};
 use zepto_cluster::topology::Balancing;
-use zepto_core::version::Version;
 
 /// A command of an operator. Nodes are named by their text ids.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,30 +125,4 @@ pub enum Operation {
     },
     /// Gives a table its name. The same definition again changes nothing.
     DefineTable(zepto_core::tables::Table),
-}
-
-impl Operation {
-    /// The first version that knows this command.
-    pub(super) fn since(&self) -> Version {
-        match self {
-            Self::Drain { .. }
-            | Self::Remove { .. }
-            | Self::Pin { .. }
-            | Self::Unpin { .. }
-            | Self::Weight { .. }
-            | Self::Zone { .. }
-            | Self::Recover { .. } => Version::FIRST,
-            Self::CancelDrain { .. } | Self::Balance { .. } => Version::BALANCING,
-            Self::Apply(_)
-            | Self::CancelJob { .. }
-            | Self::UndoJob { .. }
-            | Self::LimitBalancing { .. } => Version::JOBS,
-            Self::CreateSnapshot { .. } | Self::CancelSnapshot { .. } => Version::SNAPSHOTS,
-            Self::Copies { .. } => Version::COPIES,
-            Self::JournalOn => Version::JOURNAL,
-            Self::HistoryOn { .. } => Version::HISTORY,
-            Self::DefineTable(_) => Version::CHECKS,
-            Self::ClearLosses { .. } | Self::NoteRestore | Self::NoteFork { .. } => Version::DISKS,
-        }
-    }
 }

@@ -33,6 +33,7 @@ pub struct ModulePart {
     /// Its position in the module.
     pub offset: u64,
     /// Its bytes.
+    #[serde(with = "serde_bytes")]
     pub bytes: Vec<u8>,
     /// Whether the module ends with it.
     pub is_last: bool,

@@ -4,7 +4,6 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 use zepto_core::Epoch;
 use zepto_core::counting::Counting;
-use zepto_core::version::Version;
 use zepto_store::query::{Aggregate, Bar, Filter, KindSet, Position, Summary, TimeRange};
 
 /// A query over the whole cluster.
@@ -102,7 +101,7 @@ pub enum Figure {
 }
 
 impl SeriesQuery {
-    /// The query for a figure, in the form that the oldest nodes know.
+    /// The query for a figure, in its simplest form.
     pub fn of(figure: Figure, Filter { kinds, counting }: Filter) -> Self {
         match figure {
             _ if counting != Counting::default() => Self::Counted { figure, kinds, counting },
@@ -110,20 +109,6 @@ impl SeriesQuery {
             Figure::Aggregate => Self::Aggregate(kinds),
             Figure::Last => Self::Last(kinds),
             Figure::Bars { interval_ns, limit } => Self::Bars { interval_ns, kinds, limit },
-        }
-    }
-
-    /// The first version that knows this query.
-    pub(super) fn since(&self) -> Version {
-        match self {
-            Self::Summary
-            | Self::Aggregate(_)
-            | Self::Last(_)
-            | Self::Bars { .. }
-            | Self::Range { .. }
-            | Self::Since { .. } => Version::FIRST,
-            Self::UnconfirmedLast(_) => Version::LEAN,
-            Self::Counted { .. } => Version::CHECKS,
         }
     }
 }
@@ -135,6 +120,8 @@ pub enum SubQuery {
     Summary {
         /// Digest of the owned partitions and their epochs; must be the same in both nodes' views.
         ownership: u64,
+        /// For a partial answer, the log may confirm the owner in place of a silent replica.
+        is_partial: bool,
     },
     /// One series.
     Series {
@@ -149,19 +136,13 @@ pub enum SubQuery {
         /// What to return.
         of: SeriesQuery,
     },
-    /// As [`Self::Summary`], for a partial answer: the log may confirm the owner for a silent
-    /// replica.
-    PartialSummary {
-        /// See the field of the same name in [`Self::Summary`].
-        ownership: u64,
-    },
 }
 
 /// One owner's part of an answer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum PartialResult {
     /// To [`SubQuery::Summary`]: (table, symbol, summary).
-    Summaries(Vec<(u16, u32, Summary)>),
+    Summaries(#[serde(with = "zepto_core::packed")] Vec<(u16, u32, Summary)>),
     /// To [`SeriesQuery::Summary`].
     Summary(Summary),
     /// To [`SeriesQuery::Aggregate`].
@@ -171,6 +152,7 @@ pub enum PartialResult {
     /// To [`SeriesQuery::Bars`].
     Bars {
         /// The bars that have ticks, in order.
+        #[serde(with = "zepto_core::packed")]
         bars: Vec<Bar>,
         /// Start of the next bar, if the limit was reached.
         next_ns: Option<u64>,
@@ -220,7 +202,7 @@ pub struct Answer {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum AnswerBody {
     /// To [`QueryKind::Summary`]: (table, name, summary), sorted.
-    Summaries(Vec<(u16, String, Summary)>),
+    Summaries(#[serde(with = "zepto_core::packed")] Vec<(u16, String, Summary)>),
     /// To [`QueryKind::Series`]; `None` if the owner's part is missing.
     Series(Option<PartialResult>),
 }
@@ -251,7 +233,7 @@ impl fmt::Display for Missing {
 /// The partition of an owner's part of a query; `None` for a summary.
 pub fn partition_of(query: &SubQuery, bits: u8) -> Option<zepto_core::PartitionId> {
     match query {
-        SubQuery::PartialSummary { .. } | SubQuery::Summary { .. } => None,
+        SubQuery::Summary { .. } => None,
         SubQuery::Series { table, symbol, .. } => {
             Some(zepto_core::hash::partition_of(*table, *symbol, bits))
         }

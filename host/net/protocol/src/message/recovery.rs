@@ -35,7 +35,7 @@ pub struct KnownDeletions {
 
 /// What a client knows of the control log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NewsRequest {
+pub struct PlacementRequest {
     /// The index of its view.
     pub after: u64,
     /// How long the node may wait for a later view.

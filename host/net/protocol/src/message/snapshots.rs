@@ -2,10 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use zepto_cluster::controllers::part::PartReport;
-use zepto_cluster::recovery::files::{Folder, Offer};
+use zepto_cluster::recovery::files::Folder;
 use zepto_core::PartitionId;
 use zepto_core::partitions::Partitions;
-use zepto_core::version::Version;
 
 /// A request about snapshots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,12 +47,9 @@ pub enum SnapshotRequest {
         /// Identifies what the manifest is about.
         round: u64,
         /// The manifest, in JSON.
+        #[serde(with = "serde_bytes")]
         manifest: Vec<u8>,
     },
-    /// The complete snapshots in the folder of the node.
-    Stored,
-    /// The snapshots in the folder of the node from which ticks may be restored.
-    Offers,
     /// Whether the node's snapshot hook lets the ticks of a snapshot be restored.
     MayRestore {
         /// The snapshot.
@@ -70,7 +66,7 @@ pub enum SnapshotRequest {
         /// Its name.
         name: String,
     },
-    /// What the node has in its folder, and should have. Replaces [`Self::Offers`].
+    /// What the node has in its folder, and should have.
     Folder,
     /// Cancels the automatic restore, and gives up the ticks that are not restored yet.
     CancelReturn {
@@ -79,27 +75,6 @@ pub enum SnapshotRequest {
     },
     /// What is left of the snapshots in the folders of the node.
     Parts,
-}
-
-impl SnapshotRequest {
-    /// The first version that knows this request.
-    pub(super) fn since(&self) -> Version {
-        match self {
-            Self::Folder | Self::CancelReturn { .. } => Version::RETURNS,
-            Self::Parts => Version::CHECKS,
-            Self::List
-            | Self::Part { .. }
-            | Self::Prepare { .. }
-            | Self::Ends { .. }
-            | Self::Write { .. }
-            | Self::Files { .. }
-            | Self::Seal { .. }
-            | Self::Stored
-            | Self::Offers
-            | Self::MayRestore { .. }
-            | Self::Delete { .. } => Version::SNAPSHOTS,
-        }
-    }
 }
 
 /// The answer to a [`SnapshotRequest`].
@@ -120,16 +95,13 @@ pub enum SnapshotAnswer {
     /// To [`SnapshotRequest::Files`].
     Files {
         /// What the manifest says about the node, in JSON.
+        #[serde(with = "serde_bytes")]
         part: Vec<u8>,
         /// Ticks of each partition that has any.
         ticks: Vec<(PartitionId, u64)>,
     },
-    /// To [`SnapshotRequest::Stored`].
-    Stored(Vec<StoredSnapshot>),
     /// To [`SnapshotRequest::MayRestore`]. A veto is a refusal.
     MayRestore,
-    /// To [`SnapshotRequest::Offers`].
-    Offers(Vec<Offer>),
     /// To [`SnapshotRequest::Delete`]: whether there was one.
     Deleted(bool),
     /// To [`SnapshotRequest::Folder`].
@@ -262,8 +234,7 @@ impl SnapshotReport {
         self.is_complete() && self.stored.is_empty()
     }
 
-    /// Its state for people, which may also be `DELETED` or `INCOMPLETE`. Released clients would
-    /// wait forever for the end of such a state, so nodes do not send it.
+    /// Its state for people, which may also be `DELETED` or `INCOMPLETE`.
     pub fn shown_state(&self) -> &str {
         match self.is_complete() {
             true if self.is_deleted() => "DELETED",

@@ -111,7 +111,7 @@ pub struct PluginStatus {
 impl PluginStatus {
     /// The state of a hook that has failed at a snapshot, and still needs it.
     pub const FAILING: &str = "failing";
-    /// Programs of other versions read these words, so they must not change.
+    /// Other nodes read these words, so they must not change within a protocol.
     const NOT_UPLOADED: &str = " not uploaded yet";
 
     /// Whether it has snapshot hooks.

@@ -1,4 +1,5 @@
 //! The bytes of messages, and lanes over real sockets.
 
+mod encoding;
 mod golden;
 mod lanes;

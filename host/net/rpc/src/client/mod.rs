@@ -25,7 +25,6 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout_at};
 use zepto_core::limits::CONNECTION_QUEUE_FRAMES_MAX;
-use zepto_core::version::Version;
 
 use crate::client::call::{CallCell, CallError, NotSent, Outcome};
 use crate::client::connect::{ConnectError, connect_any};
@@ -38,7 +37,7 @@ use crate::connection::outbox::{Class, OutFrame, Outbox, Payload, Rejected};
 use crate::connection::wire::Wire;
 use crate::counters::PeerTally;
 use crate::frame::{FrameReader, Kind};
-use crate::hello::{Hello, HelloRefusal, HelloReply, Welcome};
+use crate::hello::{Hello, HelloError, HelloRefusal, HelloReply, Welcome};
 use crate::secure::SecureError;
 
 /// A connection to a server. Cheap to clone. Its methods may be called from any task.
@@ -63,14 +62,12 @@ pub(crate) struct Shared {
     pub tally: Arc<PeerTally>,
     pub config: Arc<Config>,
     welcome: Welcome,
-    version: Version,
 }
 
 /// A connection whose HELLO the server has accepted.
 pub(crate) struct Greeted {
     pub wire: Wire,
     pub reader: FrameReader,
-    version: Version,
     requests_max: u32,
     welcome: Welcome,
 }
@@ -89,18 +86,20 @@ pub(crate) async fn greet(
     let reply = timeout_at(until, reply).await;
     let address = address.to_owned();
     let (reason, text) = match reply {
-        Ok(Ok(HelloReply::Accepted { protocol, requests_max, welcome })) => {
+        Ok(Ok(HelloReply::Accepted { requests_max, welcome, .. })) => {
             match crate::hello::admit(hello.identity.cluster, None, &welcome.identity) {
                 Ok(()) => {
                     reader.establish();
-                    let version = Version(protocol);
-                    return Ok(Greeted { wire, reader, version, requests_max, welcome });
+                    return Ok(Greeted { wire, reader, requests_max, welcome });
                 }
                 Err(refusal) => refusal,
             }
         }
         Ok(Ok(HelloReply::Refused { code, text })) => (HelloRefusal::from_code(code), text),
         Ok(Err(HandshakeError::Refused { reason, text })) => (reason, text),
+        Ok(Err(HandshakeError::Hello(HelloError::Protocol(other)))) => {
+            (HelloRefusal::Version, other.to_string())
+        }
         Ok(Err(HandshakeError::Secure(SecureError::Tls(why)))) => {
             // Either side may have refused the certificate of the other.
             let text = format!("TLS with {address} has failed: {why}");
@@ -174,7 +173,7 @@ impl Connection {
         deadline: Duration,
         tally: Arc<PeerTally>,
     ) -> Result<Connection, ConnectError> {
-        let Greeted { wire, reader, version, requests_max, welcome } =
+        let Greeted { wire, reader, requests_max, welcome } =
             greet(address, hello, &config, Instant::now() + deadline).await?;
         let requests_max = config.requests_per_connection_max.min(requests_max as usize);
         let shared = Arc::new(Shared {
@@ -187,7 +186,6 @@ impl Connection {
             tally,
             config: Arc::clone(&config),
             welcome,
-            version,
         });
         let role = ClientRole::new(Arc::clone(&shared));
         let duplex = Duplex::new(wire, reader, Arc::clone(&shared.outbox), role, config);
@@ -198,11 +196,6 @@ impl Connection {
     /// The server's identity, from its reply to the HELLO.
     pub fn peer(&self) -> &Welcome {
         &self.handle.shared.welcome
-    }
-
-    /// The newest version that both sides know.
-    pub fn version(&self) -> Version {
-        self.handle.shared.version
     }
 
     /// False once the connection ended or the peer accepts no more requests on it.

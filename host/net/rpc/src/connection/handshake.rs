@@ -65,7 +65,7 @@ impl HandshakeError {
             HandshakeError::Io(_) | HandshakeError::Closed => None,
             HandshakeError::Frame(FrameError::Magic { .. }) => None,
             HandshakeError::Frame(FrameError::Version { .. }) => Some(HelloRefusal::Version),
-            HandshakeError::Hello(HelloError::Version { .. }) => Some(HelloRefusal::Version),
+            HandshakeError::Hello(HelloError::Protocol(_)) => Some(HelloRefusal::Version),
             HandshakeError::Secure(SecureError::Length(_)) => Some(HelloRefusal::Malformed),
             HandshakeError::Secure(SecureError::Proof | SecureError::Tls(_)) => {
                 Some(HelloRefusal::Secret)

@@ -33,8 +33,9 @@ use crate::connection::handshake::{receive_hello, refuse};
 use crate::connection::wire::Wire;
 use crate::counters::{Open, ServerTally, TurnedAway};
 use crate::frame::{FrameReader, Kind, encode_frame};
-use crate::hello::{HelloRefusal, HelloReply, Role, common_protocol};
+use crate::hello::{HelloRefusal, HelloReply, Role};
 use crate::lane::{OWN_CONNECTION, OfferedLane};
+use crate::release::PROTOCOL;
 use crate::server::drain::DrainReport;
 use crate::server::handler::{Admission, Handler, PeerInfo};
 use crate::server::role::ServerRole;
@@ -437,7 +438,7 @@ fn answer_hello<H: Handler>(
     let mut welcome = shared.handler.hello(hello, *address)?;
     let admission = shared.handler.admit(peer, &mut welcome)?;
     let reply = HelloReply::Accepted {
-        protocol: common_protocol(hello.protocol_min, hello.protocol_max).unwrap_or_default(),
+        protocol: PROTOCOL,
         requests_max: shared.config.requests_per_connection_max as u32,
         welcome,
     };

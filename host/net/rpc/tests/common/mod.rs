@@ -231,7 +231,11 @@ impl Raw {
         let hello = raw.frame().await.expect("a HELLO");
         assert_eq!(hello.header.kind, Kind::Hello);
         let welcome = Welcome { identity: Identity::client("raw"), extra: Vec::new() };
-        let reply = HelloReply::Accepted { protocol: 1, requests_max: 256, welcome };
+        let reply = HelloReply::Accepted {
+            protocol: zepto_rpc::release::PROTOCOL,
+            requests_max: 256,
+            welcome,
+        };
         raw.send(Kind::HelloReply, 0, 0, &reply.encode().unwrap()).await;
         raw.reader.establish();
         raw

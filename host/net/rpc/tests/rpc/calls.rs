@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use zepto_abi::Refusal;
 use zepto_core::hash::mix;
 use zepto_rpc::frame::{Kind, encode_reason};
-use zepto_rpc::hello::PROTOCOL_MAX;
+use zepto_rpc::release::PROTOCOL;
 use zepto_rpc::{
     CallError, CloseReason, Config, ConnectError, Connection, Hello, HelloRefusal, Identity,
     NotSent, Unknown,
@@ -379,12 +379,10 @@ async fn connect_errors_name_the_cause() {
     assert!(error.to_string().contains("cluster id mismatch: this node is in 0000"), "{error}");
 
     let mut future = hello();
-    let next = PROTOCOL_MAX + 1;
-    (future.protocol_min, future.protocol_max) = (next, next + 1);
+    future.protocol = PROTOCOL + 1;
     let error = connect(node.address.clone(), future).await.expect_err("another version");
     assert!(matches!(&error, ConnectError::Refused { reason: HelloRefusal::Version, .. }));
-    let versions = format!("versions {next} to {}", next + 1);
-    assert!(error.to_string().contains(&versions), "{error}");
+    assert!(error.to_string().contains("this program is a release after zepto"), "{error}");
 
     let error = connect("no-such-host.invalid:1".to_owned(), hello()).await.expect_err("no name");
     assert!(matches!(error, ConnectError::Resolve { .. }), "{error}");

@@ -1,7 +1,8 @@
 //! The messages of the handshake: limits, versions, and which peers are accepted.
 
 use zepto_abi::{Incarnation, NodeId};
-use zepto_rpc::hello::{HelloError, PROTOCOL_MAX, admit};
+use zepto_rpc::hello::{HelloError, admit};
+use zepto_rpc::release::{OtherProtocol, PROTOCOL};
 use zepto_rpc::{Hello, HelloRefusal, HelloReply, Identity, Role, Welcome};
 
 fn node() -> Identity {
@@ -20,7 +21,7 @@ fn node() -> Identity {
 
 fn accepted() -> HelloReply {
     let welcome = Welcome { identity: node(), extra: vec![1, 2, 3] };
-    HelloReply::Accepted { protocol: 1, requests_max: 256, welcome }
+    HelloReply::Accepted { protocol: PROTOCOL, requests_max: 256, welcome }
 }
 
 #[test]
@@ -59,20 +60,30 @@ fn false_length_is_rejected() {
     assert!(matches!(Hello::decode(&lying), Err(HelloError::Malformed(_))));
 }
 
-/// A newer version may have another payload.
+/// Another protocol may have another payload.
 #[test]
-fn version_is_checked_before_the_rest() {
-    let mut future = Hello::new(node());
-    (future.protocol_min, future.protocol_max) = (PROTOCOL_MAX + 1, 9);
-    let mut bytes = future.encode().expect("short");
-    bytes.truncate(3);
-    let error = Hello::decode(&bytes).expect_err("no common version");
-    assert_eq!(error, HelloError::Version { min: PROTOCOL_MAX + 1, max: 9 });
-    let ours = format!("this side 1 to {PROTOCOL_MAX}");
-    assert!(error.to_string().contains(&ours), "{error}");
-    let mut both = Hello::new(node());
-    both.protocol_max = 9;
-    assert!(Hello::decode(&both.encode().expect("short")).is_ok(), "1 to 9 includes 1");
+fn protocol_is_checked_before_the_rest() {
+    let future = Hello { protocol: PROTOCOL + 1, ..Hello::new(node()) };
+    let bytes = future.encode().expect("short");
+    let other = OtherProtocol { caller: PROTOCOL + 1, node: PROTOCOL };
+    assert_eq!(Hello::decode(&bytes[..3]), Err(other.into()));
+}
+
+#[test]
+fn refusal_names_both_releases_and_the_step() {
+    let own = env!("CARGO_PKG_VERSION");
+    for (protocol, release) in
+        [(1, "0.1.0"), (9, "0.1.0"), (14, "0.1.0"), (25, "0.2.0"), (26, "0.3.0")]
+    {
+        let of_caller = Hello::decode(&[1, protocol]).expect_err("an earlier caller").to_string();
+        assert!(of_caller.contains(&format!("this program is zepto {release}")), "{of_caller}");
+        assert!(of_caller.contains(&format!("install zepto {own}")), "{of_caller}");
+        let mut reply = accepted().encode().expect("short");
+        reply[1] = protocol;
+        let of_node = HelloReply::decode(&reply).expect_err("an earlier node").to_string();
+        assert!(of_node.contains(&format!("that node runs zepto {release}")), "{of_node}");
+        assert!(of_node.contains(&format!("stop all nodes, install zepto {own}")), "{of_node}");
+    }
 }
 
 #[test]

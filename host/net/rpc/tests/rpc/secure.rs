@@ -223,7 +223,11 @@ async fn no_hello_to_peer_without_secret() {
         let mut raw = Raw::new(listener.accept().await.unwrap().0);
         let first = raw.frame().await.expect("a proof").header.kind;
         let welcome = Welcome { identity: Identity::client("raw"), extra: Vec::new() };
-        let reply = HelloReply::Accepted { protocol: 1, requests_max: 256, welcome };
+        let reply = HelloReply::Accepted {
+            protocol: zepto_rpc::release::PROTOCOL,
+            requests_max: 256,
+            welcome,
+        };
         raw.send(Kind::HelloReply, 0, 0, &reply.encode().unwrap()).await;
         (first, raw.frame().await)
     });

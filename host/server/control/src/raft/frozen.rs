@@ -1,7 +1,7 @@
-//! Messages of consensus as released nodes send them, where openraft's own types differ.
+//! Messages of consensus as they travel, where openraft's own types differ.
 //!
 //! Architecture invariant: these bytes never change, because nodes of two releases share one log
-//! during an upgrade. The tests also hold the bytes of the types of openraft that are sent as they
+//! during a rolling upgrade. The tests also hold the bytes of the types of openraft that are sent as they
 //! are, so they fail if a later openraft changes one.
 
 use super::types::{LogId, Types, Vote, vote_term};

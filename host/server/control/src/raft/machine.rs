@@ -21,6 +21,7 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use zepto_cluster::topology::Applied;
 use zepto_core::limits::APPLY_BATCH_MAX;
+use zepto_core::version::Version;
 
 /// The only writer of the node's state.
 pub(crate) struct Machine {
@@ -34,6 +35,8 @@ pub(crate) struct Machine {
     snapshot: Option<SnapshotMeta>,
     /// Set while entries of an earlier incarnation are applied, whose events were sent then.
     replaying: Arc<AtomicBool>,
+    /// See [`super::Compaction::from`].
+    snapshots_from: Version,
 }
 
 /// A snapshot that is not stored yet.
@@ -55,7 +58,20 @@ impl Machine {
         let membership = StoredMembership::default();
         let state = Arc::clone(applier.state());
         let applier = Mutex::new(applier);
-        Self { applier, state, store, applied: None, membership, snapshot, replaying }
+        Self {
+            applier,
+            state,
+            store,
+            applied: None,
+            membership,
+            snapshot,
+            replaying,
+            snapshots_from: Version::FIRST,
+        }
+    }
+
+    pub fn with_snapshots_from(self, snapshots_from: Version) -> Self {
+        Self { snapshots_from, ..self }
     }
 
     pub(super) fn applier(&mut self) -> &mut Applier {
@@ -167,8 +183,8 @@ impl RaftStateMachine<Types> for Machine {
         Ok(())
     }
 
-    async fn try_create_snapshot_builder(&mut self, _force: bool) -> Option<Builder> {
-        Some(self.builder())
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
+        (force || self.state.version() >= self.snapshots_from).then(|| self.builder())
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {

@@ -24,6 +24,7 @@ use zepto_core::limits::{
     APPEND_ENTRIES_MAX, CONSENSUS_QUEUE_MAX, LOG_KEEP_ENTRIES, LOG_SNAPSHOT_ENTRIES,
     SNAPSHOT_CHUNK_MS,
 };
+use zepto_core::version::Version;
 
 /// An open log that does not take part in consensus yet.
 pub struct Unstarted {
@@ -44,11 +45,14 @@ pub struct Compaction {
     pub every: u64,
     /// Entries before the snapshot that stay in the log.
     pub keep: u64,
+    /// The lowest cluster version of a snapshot. Below it, an earlier release must still be able
+    /// to start on the log.
+    pub from: Version,
 }
 
 impl Default for Compaction {
     fn default() -> Self {
-        Self { every: LOG_SNAPSHOT_ENTRIES, keep: LOG_KEEP_ENTRIES }
+        Self { every: LOG_SNAPSHOT_ENTRIES, keep: LOG_KEEP_ENTRIES, from: Version::SERVED }
     }
 }
 
@@ -187,7 +191,8 @@ impl Unstarted {
         let state = Arc::clone(self.applier.state());
         let replaying = Arc::new(AtomicBool::new(true));
         let machine =
-            Machine::new(self.applier, self.store.clone(), self.snapshot, Arc::clone(&replaying));
+            Machine::new(self.applier, self.store.clone(), self.snapshot, Arc::clone(&replaying))
+                .with_snapshots_from(self.compaction.from);
         let wire = Arc::new(self.wire);
         let net = Net(Arc::clone(&wire));
         let core = openraft::Raft::build(id, Arc::new(config), net, self.store.clone(), machine)

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use zepto_control::{ControlLog, State};
 use zepto_core::Refusal;
 use zepto_protocol::host;
-use zepto_protocol::message::{Restriction, Role, Whoami};
+use zepto_protocol::message::{AccessFiles, Restriction, Role, Whoami};
 use zepto_rpc::Rejection;
 use zepto_rpc::secure::{Chain, Key};
 use zepto_rpc::{Admission, Authentication, HelloRefusal, PeerInfo, Welcome};
@@ -24,9 +24,6 @@ pub(crate) struct Caller {
     pub(super) access: Arc<Access>,
     pub(super) login: Arc<Login>,
     address: SocketAddr,
-    /// The refusal code for denials. Programs that know no roles get `Malformed`, which is final,
-    /// too.
-    denial: Refusal,
     /// Whether it is a node or its web page, which read for others.
     pub(super) is_relay: bool,
 }
@@ -34,8 +31,6 @@ pub(crate) struct Caller {
 impl Access {
     /// Looks up the current login of a peer.
     pub fn caller(self: &Arc<Self>, peer: &PeerInfo) -> Result<Caller, Rejection> {
-        let denial =
-            if peer.hello.version().knows_roles() { Refusal::Denied } else { Refusal::Malformed };
         // A temporary refusal: the connection is about to end, and the peer may reconnect with
         // another key.
         let login = self
@@ -44,7 +39,14 @@ impl Access {
         let theirs = &peer.hello.identity;
         let is_relay = login.identity.is_node()
             && (theirs.role == zepto_rpc::Role::Node || theirs.name.as_deref() == Some(WEB_PAGE));
-        Ok(Caller { access: Arc::clone(self), login, address: peer.address, denial, is_relay })
+        Ok(Caller { access: Arc::clone(self), login, address: peer.address, is_relay })
+    }
+
+    /// The state of the files that decide about access.
+    pub fn files(&self) -> AccessFiles {
+        let directory = self.directory.load();
+        let digest = directory.text.as_ref().map(|_| directory.digest.clone());
+        AccessFiles { digest, problems: self.problems() }
     }
 
     /// Who a client of the admin server is, by the text of its key or else by its certificate.
@@ -63,7 +65,7 @@ impl Access {
         };
         let login = login.inspect_err(|why| self.note_stranger(address, &why.to_string()))?;
         let access = Arc::clone(self);
-        let caller = Caller { access, login, address, denial: Refusal::Denied, is_relay: false };
+        let caller = Caller { access, login, address, is_relay: false };
         caller.note_once("login");
         Ok(caller)
     }
@@ -87,8 +89,7 @@ impl Access {
         }
         let place = caller.take(Use::Connection).map_err(|why| (HelloRefusal::Full, why.text))?;
         let is_beside = |user: &u32| host::is_same(&host::identity_as(*user), &theirs.host);
-        if peer.hello.version().knows_roles()
-            && welcome.identity.host != theirs.host
+        if welcome.identity.host != theirs.host
             && caller.identity().unix_users.iter().any(is_beside)
         {
             welcome.identity.host.clone_from(&theirs.host);
@@ -133,13 +134,14 @@ impl Caller {
         let Identity { name, role, restriction, .. } = self.identity();
         let access = &self.access;
         let directory = access.directory.load();
+        let AccessFiles { digest, problems } = access.files();
         Whoami {
             name: name.clone(),
             role: *role,
             restriction: restriction.clone(),
             expires: directory.file.identities.get(name).and_then(|it| it.expires.clone()),
-            digest: directory.text.as_ref().map(|_| directory.digest.clone()),
-            problems: if restriction.is_none() { access.problems() } else { Vec::new() },
+            digest,
+            problems: if restriction.is_none() { problems } else { Vec::new() },
         }
     }
 
@@ -161,7 +163,7 @@ impl Caller {
         let name = &self.identity().name;
         let why = format!("denied: the identity {name:?} lacks {right}");
         self.access.audit.note_denial(name, self.line(json!({ "request": request, "why": why })));
-        Rejection::new(self.denial, why)
+        Rejection::new(Refusal::Denied, why)
     }
 
     /// Notes an event, unless the identity has had it from the same machine lately.

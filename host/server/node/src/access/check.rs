@@ -150,10 +150,7 @@ fn lacking(own: &Restriction, request: &Request, state: Option<&Arc<State>>) -> 
             ReadRequest::Find(names) => {
                 names.iter().filter(|it| !it.ends_with('*')).find_map(symbol)
             }
-            ReadRequest::Ends(_)
-            | ReadRequest::PartialEnds(_)
-            | ReadRequest::Names(_)
-            | ReadRequest::List { .. } => None,
+            ReadRequest::Ends { .. } | ReadRequest::Names(_) | ReadRequest::List { .. } => None,
         },
         _ => None,
     }

@@ -43,9 +43,6 @@ impl Caller {
         let log = &joined.ok_or_else(|| refused(Refusal::NotReady, "the node is starting"))?.log;
         let index = catch_up(log, left(until)).await?;
         let state = log.state();
-        if !state.version().knows_roles() {
-            return Ok(());
-        }
         if state.with_topology(|all| self.lacks_room_for_name(request, all)) {
             let right = format!(
                 "room for more than {NAMES_OF_IDENTITY_MAX} names of producers; forget old ones"

@@ -18,9 +18,7 @@ impl Caller {
             Request::Loads { .. } => true,
             // The answers to these requests are large. They have no symbols, or only those that
             // were checked.
-            Request::Placement { .. }
-            | Request::PlacementNews { .. }
-            | Request::News(_)
+            Request::Placement(_)
             | Request::Query(Query { ask: QueryKind::Series { .. }, .. })
             | Request::Read(ReadRequest::Step(_))
             | Request::ReadAt(_, ReadRequest::Step(_)) => false,
@@ -32,9 +30,7 @@ impl Caller {
         let decoded = Response::decode(answer);
         let mut response = decoded.map_err(|error| HandlerError::Unknown(error.to_string()))?;
         self.hide_symbols(&mut response);
-        for text in texts(&mut response).into_iter().filter(|text| !text.is_empty()) {
-            *text = "hidden from this identity".into();
-        }
+        texts(&mut response).into_iter().for_each(hide_text);
         Ok(response.encode())
     }
 
@@ -71,7 +67,6 @@ impl Caller {
             Response::Mixtures(all) => all.retain(|it| has_id(&it.symbol)),
             Response::Tables(all) => all.retain(|number| own.has_table(number)),
             Response::Clients(all) => *all = Clients::default(),
-            Response::Notices(notices) => notices.expiries.clear(),
             Response::Deletions(known) => known.list.retain_mut(|(_, it)| concerns(it)),
             Response::DeletionsAfter(all) => all.retain_mut(|(_, it)| {
                 let is_own = it
@@ -95,6 +90,13 @@ impl Caller {
     }
 }
 
+/// Replaces a text that a plugin may have written.
+pub(crate) fn hide_text(text: &mut String) {
+    if !text.is_empty() {
+        *text = "hidden from this identity".into();
+    }
+}
+
 /// The texts of an answer that a plugin may have written.
 fn texts(response: &mut Response) -> Vec<&mut String> {
     match response {
@@ -111,7 +113,9 @@ fn texts(response: &mut Response) -> Vec<&mut String> {
             all.flat_map(|job| [&mut job.purpose, &mut job.reason, &mut job.error]).collect()
         }
         Response::Outlook(outlook) => vec![&mut outlook.suspended, &mut outlook.undecided],
-        Response::Snapshot(SnapshotAnswer::List(list)) => {
+        // The observer hides the rest of a report before it draws conclusions from it.
+        Response::Snapshot(SnapshotAnswer::List(list))
+        | Response::Report { snapshots: list, .. } => {
             let restores = list.restores.iter_mut().map(|it| &mut it.error);
             list.snapshots.iter_mut().map(|it| &mut it.error).chain(restores).collect()
         }

@@ -62,7 +62,9 @@ impl Shares {
                 )
             }
             Request::Read(ReadRequest::Step(step))
-            | Request::ReadAt(_, ReadRequest::Step(step)) => step.question.wanted == Wanted::Last,
+            | Request::ReadAt(_, ReadRequest::Step(step)) => {
+                step.question.wanted == Wanted::Last(Default::default())
+            }
             _ => return None,
         };
         let queue = if is_short { &self.newest } else { &self.reads };

@@ -22,6 +22,7 @@ mod narrowing;
 pub(crate) use caller::{Caller, WEB_PAGE};
 pub use error::{AccessError, AccessFileError, IdentityError};
 pub use file::{AccessFile, Entry};
+pub(crate) use hide::hide_text;
 pub(crate) use lanes::{Permit, Use, guard_receiver, guard_sender, is_crowding};
 
 use crate::config::Config;

@@ -31,7 +31,7 @@ impl Narrowings {
         let mut all = self.0.locked();
         let Some(narrowing) = all.get_mut(identity) else { return true };
         match read {
-            ReadRequest::Ends(_) | ReadRequest::PartialEnds(_) => {
+            ReadRequest::Ends { .. } => {
                 narrowing.has_new_cut = true;
                 true
             }

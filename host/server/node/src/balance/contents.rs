@@ -60,7 +60,7 @@ pub(crate) async fn compare(
 ) -> Vec<Compared> {
     let compared = compare_once(&shards, &peers, &address, question.clone()).await;
     let differs = compared.iter().any(|one| matches!(one.outcome, Outcome::Different(_)));
-    if !differs || !log.state().version().can_delete() {
+    if !differs {
         return compared;
     }
     // The owner or the next owner may have been ahead with a deletion, so both catch up. If that

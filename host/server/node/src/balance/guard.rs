@@ -7,7 +7,6 @@
 
 use super::Balancer;
 use crate::log::{Log, propose_fixed, wait};
-use crate::membership::upgrade::known_by;
 use crate::service::refusal::committed;
 use core::sync::atomic::{AtomicBool, Ordering};
 use core::time::Duration;
@@ -17,7 +16,6 @@ use std::path::{Path, PathBuf};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 use zepto_cluster::controllers::strategy::Access;
-use zepto_cluster::topology::MemberState;
 use zepto_cluster::topology::strategy::{Call, Change};
 use zepto_control::{Command, ControlLog};
 use zepto_plugin::file::Target;
@@ -72,22 +70,12 @@ pub(super) enum Withheld {
          all nodes, or try this one again with `zepto-host rebalance resume`"
     )]
     Suspended(String),
-    #[error(
-        "it is native, and is not asked while {0} is missing; start or remove {0}, or finish the \
-         upgrade of the cluster"
-    )]
-    Missing(String),
 }
 
 impl Balancer {
     /// Runs `events`, which gives events to the strategy and waits until they are handled.
     pub(super) async fn guarded<T>(&self, events: impl Future<Output = T>) -> Result<T, Withheld> {
         let Some(call) = self.native_call() else { return Ok(events.await) };
-        if !self.log.state().version().keeps_plugins() {
-            self.check_all_are_there().await?;
-            self.check_no_upgrade_is_due().await?;
-            return Ok(events.await);
-        }
         let _running = self.calls.running.lock().await;
         let busy = |_| Withheld::Postponed("another node is asking it".into());
         timeout(RETURN_WITHIN, self.wait_for_other(&call)).await.map_err(busy)?;
@@ -174,30 +162,6 @@ impl Balancer {
         if let Err(why) = self.propose(Command::Strategy(Change::Returned(call))).await {
             tracing::debug!(%why, "the note of a call of the strategy stays in the log for now");
         }
-    }
-
-    /// Fallback for a cluster version that cannot note calls: withholds the strategy while a member
-    /// is missing, because the strategy may have crashed that member.
-    async fn check_all_are_there(&self) -> Result<(), Withheld> {
-        let loads = self.all_loads(0, 0).await;
-        let view = self.log.state().view();
-        let missing = view.placement().members.iter().find(|member| {
-            let is_silent = loads.get(&member.id).is_some_and(|load| load.capacity_bytes == 0);
-            member.state == MemberState::Dead || is_silent
-        });
-        missing.map_or(Ok(()), |member| Err(Withheld::Missing(member.name.clone())))
-    }
-
-    /// Postpones the call if the cluster is about to reach a version that can note calls, as a
-    /// newly founded cluster is.
-    async fn check_no_upgrade_is_due(&self) -> Result<(), Withheld> {
-        let view = self.log.state().view();
-        for member in view.placement().members.iter().filter(|member| member.id != self.node) {
-            if known_by(&self.peers, member).await.is_some_and(|known| !known.keeps_plugins()) {
-                return Ok(());
-            }
-        }
-        Err(Withheld::Postponed("the cluster is raising its version".into()))
     }
 }
 

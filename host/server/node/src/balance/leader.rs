@@ -16,7 +16,6 @@ use zepto_cluster::topology::strategy::State;
 use zepto_cluster::topology::{Balancing, Refused};
 use zepto_cluster::view::View;
 use zepto_control::{Command, ControlLog, Outcome as Proposed, Reason as Refusal};
-use zepto_core::version::Version;
 
 /// Time for the log to decide.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(5);
@@ -74,7 +73,6 @@ struct Known {
     jobs: Arc<Jobs>,
     balancing: Balancing,
     placed: u64,
-    version: Version,
     strategy: State,
     view: Arc<View>,
 }
@@ -82,10 +80,10 @@ struct Known {
 impl Known {
     fn now(balancer: &Balancer) -> Self {
         let state = balancer.log.state();
-        let (view, (jobs, strategy, balancing, placed, version)) = state.with_view(|all| {
-            (Arc::clone(&all.jobs), all.strategy.clone(), all.balancing, all.placed, all.version)
+        let (view, (jobs, strategy, balancing, placed)) = state.with_view(|all| {
+            (Arc::clone(&all.jobs), all.strategy.clone(), all.balancing, all.placed)
         });
-        Self { jobs, balancing, placed, version, strategy, view }
+        Self { jobs, balancing, placed, strategy, view }
     }
 
     fn inputs<'a>(&'a self, balancer: &Balancer, bytes: &'a PartitionBytes) -> Inputs<'a> {
@@ -96,7 +94,6 @@ impl Known {
             balancing: self.balancing,
             now_ms: balancer.env.wall_ms(),
             placed: self.placed,
-            version: self.version,
             strategy: &self.strategy,
             plugin: balancer.strategy.as_ref().map(|strategy| strategy.at(balancer.env.now())),
         }
@@ -125,13 +122,10 @@ impl<'a> Leader<'a> {
     /// Does what is due. Returns whether more may be due at once.
     async fn step(&mut self) -> bool {
         let balancer = self.balancer;
-        if let (Some(strategy), Some(jobs)) = (&balancer.strategy, balancer.log.state().jobs()) {
-            self.tell_results(strategy, &jobs).await;
+        if let Some(strategy) = &balancer.strategy {
+            self.tell_results(strategy, &balancer.log.state().jobs()).await;
         }
         let mut known = Known::now(balancer);
-        if !known.version.keeps_jobs() {
-            return false;
-        }
         if known.balancing == Balancing::Running
             && self.planner.needs_bytes(known.view.placement(), &known.jobs)
         {
@@ -164,9 +158,7 @@ impl<'a> Leader<'a> {
                 Outcome::Postponed
             }
             Err(error) => {
-                // A member that is missing during an upgrade is no reason to undo the strategy.
-                let is_missing = matches!(error, NoPlan::Withheld(Withheld::Missing(_)));
-                let stays = is_missing || strategy.stays_on_failure();
+                let stays = strategy.stays_on_failure();
                 let meanwhile = if stays {
                     "nothing moves that it has not asked for"
                 } else {
@@ -189,10 +181,10 @@ impl<'a> Leader<'a> {
         let Some(plan) = self.planner.plan_for(&answer, inputs) else {
             return Ok(Outcome::Decided(answer));
         };
-        let changed = || self.balancer.log.state().jobs().map(|jobs| jobs.changed);
+        let changed = || self.balancer.log.state().jobs().changed;
         match self.balancer.propose(plan).await {
             Ok(()) => Ok(Outcome::Decided(answer)),
-            Err(NotTaken::Invalid(why)) if changed() == Some(inputs.jobs.changed) => {
+            Err(NotTaken::Invalid(why)) if changed() == inputs.jobs.changed => {
                 self.balancer.guarded(strategy.refuse(&why)).await?;
                 Err(NoPlan::Refused(why))
             }

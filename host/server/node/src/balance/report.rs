@@ -41,7 +41,6 @@ impl Balancer {
     pub(crate) async fn jobs_report(&self, history: bool) -> JobsReport {
         let (view, (balancing, jobs)) = self.log.state().view_with_jobs();
         let placement = view.placement();
-        let jobs = jobs.unwrap_or_default();
         let now_ms = self.env.wall_ms();
         let is_paused = balancing == Balancing::Paused;
         let shown = jobs.iter().filter(|job| history || job.end.is_none());
@@ -110,9 +109,7 @@ impl Balancer {
             has_decided || stays || jobs.running().any(|job| job.asked_by != Requester::Cluster);
         let suspended = self.strategy.as_ref().zip(self.check_not_suspended().err());
         let state = self.log.state();
-        let is_asked = state.version().keeps_plugins()
-            && state.balancing() == Balancing::Running
-            && suspended.is_none();
+        let is_asked = state.balancing() == Balancing::Running && suspended.is_none();
         let undecided = self.strategy.as_ref().filter(|_| is_asked && !has_decided);
         let leader = self.log.leader().map_or("the leader".into(), |leader| leader.name);
         Outlook {

@@ -73,12 +73,6 @@ impl History {
             }
             HistoryRequest::Space => HistoryAnswer::Space(self.space()),
             HistoryRequest::Tables(last_ns) => HistoryAnswer::Tables(self.tables(last_ns).await?),
-            _ if !self.joined.log.state().version().can_keep_history() => {
-                return Err(refused(
-                    Refusal::Malformed,
-                    "a node runs an older program; upgrade all nodes first",
-                ));
-            }
             HistoryRequest::Keep { table, age_ns, is_dry } => {
                 HistoryAnswer::Keep(self.keep(table, age_ns, is_dry, until).await?)
             }

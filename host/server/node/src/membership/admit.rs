@@ -51,6 +51,15 @@ pub(crate) async fn handle_join(
         );
         return Err(refused(Refusal::Malformed, &text));
     }
+    let version = log.state().version();
+    if request.knows < version {
+        let text = format!(
+            "the cluster has version {version}, and this node's program knows only version {}; \
+             install the release that the other nodes have",
+            request.knows
+        );
+        return Err(refused(Refusal::Malformed, &text));
+    }
     let view = log.state().view();
     let before = view.placement().member_named(&request.name);
     if let Some(member) = before

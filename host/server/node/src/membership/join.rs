@@ -253,11 +253,16 @@ impl<'a> Round<'a> {
     }
 
     /// Classifies a failed connection. A permanent refusal by a seed is final. An address from the
-    /// log may belong to another cluster by now: there, only a refused incarnation is final.
+    /// log may belong to another cluster by now: there, only a refused incarnation is final. A
+    /// node that was forgotten in an upgrade must not keep the upgraded ones from starting.
     fn connect_failure(&self, address: &str, error: &ConnectError) -> JoinFailure {
         let is_final = |reason: HelloRefusal| {
             let is_seed = self.seeded.iter().any(|seed| seed == address);
-            !reason.is_transient() && (is_seed || reason == HelloRefusal::Incarnation)
+            match reason {
+                HelloRefusal::Incarnation => true,
+                HelloRefusal::Version if self.request.cluster.is_some() => false,
+                reason => is_seed && !reason.is_transient(),
+            }
         };
         match error {
             ConnectError::Refused { reason, .. } if is_final(*reason) => {

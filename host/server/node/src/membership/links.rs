@@ -99,7 +99,7 @@ fn round(local: &Local, joined: &Joined, heard: &[Member]) -> Round {
 async fn probe(peers: Peers, member: Member) -> (Member, Probe) {
     let probe = match ask(&peers, &member.address, &Request::Links, ANSWER_WITHIN).await {
         Ok(Response::Links(links)) => Probe::Answered(links),
-        Ok(_) | Err(AskError::Refused { .. } | AskError::Unsupported(_)) => Probe::Excused,
+        Ok(_) | Err(AskError::Refused { .. }) => Probe::Excused,
         Err(error) => Probe::Failed(error.to_string()),
     };
     (member, probe)

@@ -9,6 +9,7 @@
 //! * [`leave`] hands over the partitions before the node stops.
 
 pub(crate) mod admit;
+mod earlier;
 pub(crate) mod fork;
 pub(crate) mod gone;
 mod join;

@@ -6,9 +6,9 @@ use crate::context::Local;
 use crate::journal::NodeJournal;
 use crate::journal::start::{Starting, StartingNode};
 use crate::log::{ConsensusLink, Log, propose_fixed};
-use crate::membership::fork;
 use crate::membership::join::{Membership, SearchTime, join};
 use crate::membership::settings::OwnSettings;
+use crate::membership::{earlier, fork};
 use crate::observe::events::log_events;
 use crate::observe::{Observer, disk};
 use crate::plugins::promise::Founding;
@@ -18,7 +18,6 @@ use crate::tasks::Tasks;
 use core::time::Duration;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::SetOnce;
-use tokio::time::{Instant, sleep};
 use zepto_cluster::topology::Member;
 use zepto_cluster::topology::journals::JournalStep;
 use zepto_control::datadir::DataDir;
@@ -26,6 +25,7 @@ use zepto_control::raft::Raft;
 use zepto_control::state::{Position, WaitError};
 use zepto_control::{Command, ControlLog, LogError, Outcome, Reason};
 use zepto_core::limits::PROPOSE_MS;
+use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId};
 use zepto_protocol::message::JoinRequest;
 use zepto_protocol::real::random_128;
@@ -37,10 +37,6 @@ const PROPOSE_WITHIN: Duration = Duration::from_millis(PROPOSE_MS);
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(30);
 /// The part of that time after which the node says what it waits for.
 const WARN_AFTER: Duration = Duration::from_secs(5);
-/// Time for nodes with older programs to join a cluster that this node has founded.
-const OLDER_JOIN_WITHIN: Duration = Duration::from_secs(10);
-/// Poll interval while the founder waits for nodes with older programs to join.
-const CHECK_EVERY: Duration = Duration::from_millis(50);
 
 /// What other nodes may ask for before this one is a member.
 #[derive(Default)]
@@ -143,6 +139,11 @@ async fn enter_with(
 ) -> Result<(Entered, OwnSettings, Starting), StartError> {
     let Entrant { config, local, joining, observer, journal } = entrant;
     let known = data_dir.cluster();
+    // A node that has a log, or has belonged to a cluster, must not found another one.
+    let is_new = fresh && known.is_none();
+    if !is_new {
+        earlier::check_all_have_stopped(&log, local, seeds).await?;
+    }
     // Check for a fork before consensus talks to other voters, which might elect this node.
     fork::check(&log, local).await?;
     joining.log.get_or_init(|| log.clone());
@@ -159,19 +160,16 @@ async fn enter_with(
         failure: &failure,
     };
     let starting = journal.replay(node).await?;
-    // A node that has a log, or has belonged to a cluster, must not found another one.
-    let is_new = fresh && known.is_none();
     let may_found = may_found(local, &joining.founding, &observer.condition, seeds, config.expect);
-    let older = if is_new && seeds.is_discovering() {
+    let founds = if is_new && seeds.is_discovering() {
         may_found.await
     } else {
-        (is_new && seeds.configured().is_empty()).then(Vec::new)
+        is_new && seeds.configured().is_empty()
     };
-    let founds = older.is_some();
     if founds {
         let cluster = random_128();
         starting.check_cluster(journal, cluster)?;
-        bootstrap(config, &log, cluster, older.as_ref().is_some_and(|it| !it.is_empty())).await?;
+        bootstrap(config, &log, cluster).await?;
     }
     joining.founding.set_clustered();
     let request = request(config, local, known, log.id());
@@ -204,7 +202,7 @@ async fn enter_with(
         }
         WaitError::Ended { .. } => StartError::Log(error.to_string()),
     })?;
-    wait_for_members(&log, &older.unwrap_or_default()).await;
+    earlier::raise_version(&log).await?;
     Ok((Entered { node, cluster, log, is_new: founds }, settings, starting))
 }
 
@@ -241,21 +239,6 @@ fn without_members(data_dir: &DataDir) -> String {
     )
 }
 
-/// Lets the nodes with older programs join a new cluster. Once its founder runs, it raises the
-/// version as far as the members allow, and older programs are refused.
-async fn wait_for_members(log: &Log, names: &[String]) {
-    let until = Instant::now() + OLDER_JOIN_WITHIN;
-    for name in names {
-        while log.state().view().placement().member_named(name).is_none() {
-            if Instant::now() >= until {
-                tracing::warn!(node = name, "has not joined; it may need a newer program to do so");
-                break;
-            }
-            sleep(CHECK_EVERY).await;
-        }
-    }
-}
-
 /// Activates this node if no member is running yet: then no other node can hear and propose it. The
 /// controller does the same for a node that is left alone later, but only on the leader and after a
 /// pause.
@@ -277,22 +260,12 @@ pub(crate) async fn activate_first(
 }
 
 /// Starts a new cluster, with this node as its only voter.
-async fn bootstrap(
-    config: &Config,
-    log: &Log,
-    cluster: u128,
-    has_older: bool,
-) -> Result<(), StartError> {
+async fn bootstrap(config: &Config, log: &Log, cluster: u128) -> Result<(), StartError> {
     log.bootstrap().await.map_err(|why| StartError::Log(why.to_string()))?;
     let bits = config.cluster.partition_bits;
     let copies = config.cluster.copies.unwrap_or(0);
-    if config.founds_with_history() && has_older {
-        tracing::warn!(
-            "some nodes run an older program; upgrade them, then run `zepto-host history on`"
-        );
-    }
     let command = match config.founds_with_journal() {
-        true if config.founds_with_history() && !has_older => {
+        true if config.founds_with_history() => {
             Command::Journal(Box::new(JournalStep::CreateWithHistory { cluster, bits, copies }))
         }
         true => Command::Journal(Box::new(JournalStep::Create { cluster, bits, copies })),
@@ -312,6 +285,7 @@ fn request(config: &Config, local: &Local, cluster: Option<u128>, voter: u64) ->
         zone: String::new(),
         cluster,
         voter,
+        knows: Version::NEWEST,
     }
 }
 

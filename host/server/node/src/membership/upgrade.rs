@@ -1,7 +1,7 @@
 //! Raises the version of the cluster once the programs of all members know the next one.
 //!
-//! The leader connects to every member, which shows the newest version that its program knows. As
-//! soon as the new version is in the log, older programs are refused.
+//! The leader asks every member for the newest version that its program knows. As soon as the new
+//! version is in the log, nodes that do not know it cannot join.
 
 use crate::log::Log;
 use core::time::Duration;
@@ -11,6 +11,7 @@ use zepto_cluster::topology::Member;
 use zepto_control::{Command, ControlLog, Outcome};
 use zepto_core::NodeId;
 use zepto_core::version::Version;
+use zepto_protocol::message::{Request, Response};
 use zepto_rpc::Peers;
 
 /// Time between two checks.
@@ -41,12 +42,7 @@ async fn raise(me: NodeId, log: &Log, peers: &Peers, logged: &mut Vec<NodeId>) -
         }
     }
     let known = |member: &Member| known.get(&member.id).copied();
-    // Only a partition that has begun empty again inherits an unfinished restore. So the upgrade
-    // waits for offline partitions, which begin empty soon, since all nodes answer.
-    let restores = &log.state().snapshots().unwrap_or_default().restores;
-    let is_early = view.placement().offline().any(|partition| restores.is_unfinished(partition));
     match upgrade(log.state().version(), Version::NEWEST, view.placement(), known) {
-        Upgrade::Ready(Version::RETURNS) if is_early => {}
         Upgrade::Ready(version) => return propose(log, version).await,
         Upgrade::Waits(behind) if behind != *logged => {
             let members = view.placement().members.iter();
@@ -66,11 +62,17 @@ async fn raise(me: NodeId, log: &Log, peers: &Peers, logged: &mut Vec<NodeId>) -
 }
 
 /// The newest version that a member's program knows, if this incarnation of the member answers.
-pub(crate) async fn known_by(peers: &Peers, member: &Member) -> Option<Version> {
+async fn known_by(peers: &Peers, member: &Member) -> Option<Version> {
     let connection = peers.get(&member.address, ASK_WITHIN).await.ok()?;
     let identity = &connection.peer().identity;
     let is_it = identity.name.as_deref() == Some(&member.name);
-    (is_it && identity.incarnation == member.incarnation).then(|| connection.version())
+    if !is_it || identity.incarnation != member.incarnation {
+        return None;
+    }
+    match Response::decode(&connection.call(Request::Version.encode(), ASK_WITHIN).await.ok()?) {
+        Ok(Response::Version { program, .. }) => Some(program),
+        _ => None,
+    }
 }
 
 async fn propose(log: &Log, version: Version) -> bool {

@@ -101,7 +101,7 @@ pub(crate) async fn log_balance(log: Log) {
         let index = state.index();
         let (view, (balancing, jobs)) = state.view_with_jobs();
         let placement = view.placement();
-        let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms: 0 };
+        let guide = Guide { balancing, jobs: &jobs, now_ms: 0 };
         if progress.is_complete(placement, &guide) {
             let partitions = placement.assignments.len();
             let nodes = placement.members.iter().filter(|member| member.can_hold()).count();
@@ -149,7 +149,8 @@ mod tests {
         let mut progress = Progress::default();
         let mut is_complete_after = |command: Command| {
             topology.apply(topology.placement.index + 1, 0, &command);
-            progress.is_complete(&topology.placement, &Guide::default())
+            let guide = Guide { balancing: topology.balancing, jobs: &topology.jobs, now_ms: 0 };
+            progress.is_complete(&topology.placement, &guide)
         };
         let join = |name: &str| Command::Join {
             name: name.into(),
@@ -161,6 +162,8 @@ mod tests {
         };
         let activate = |node| Command::Activate { node: NodeId(node), incarnation: Incarnation(1) };
         assert!(!is_complete_after(Command::Bootstrap { cluster: 1, bits: 4, copies: 1 }));
+        let version = zepto_core::version::Version::NEWEST;
+        assert!(!is_complete_after(Command::Upgrade { version }));
         assert!(!is_complete_after(join("a")));
         assert!(is_complete_after(activate(1)), "a has all partitions");
         assert!(!is_complete_after(Command::Zone { node: NodeId(1), zone: "x".into() }));

@@ -89,7 +89,7 @@ impl Collector for Numbers {
             self.observer.snapshots().is_some_and(|own| own.gaps(None).returning > 0);
         snapshots::write(
             &mut page,
-            state.and_then(|state| state.snapshots()).as_deref(),
+            state.map(|state| state.snapshots()).as_deref(),
             is_returning,
             self.observer.snapshots().and_then(|own| own.every),
         )?;

@@ -9,8 +9,11 @@ pub(crate) mod events;
 mod limits;
 mod metrics;
 mod readiness;
+mod report;
 mod second_cluster;
 mod status;
+
+pub(crate) use report::Audience;
 
 use crate::balance::Balancer;
 use crate::config::Config;
@@ -29,8 +32,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use tokio::time::MissedTickBehavior;
 use zepto_control::ControlLog;
-use zepto_control::datadir::forked_logs;
-use zepto_protocol::message::{JournalStatus, Notices};
+use zepto_protocol::message::JournalStatus;
 use zepto_rpc::ServerTally;
 
 /// Time between two counts of the ticks of all partitions.
@@ -74,7 +76,7 @@ struct Membership {
 /// The node has not joined its cluster yet.
 #[derive(Debug, thiserror::Error)]
 #[error("{waits_for}")]
-struct NotMember {
+pub(crate) struct NotMember {
     waits_for: String,
 }
 
@@ -121,17 +123,6 @@ impl Observer {
             view.iter().flat_map(|view| self.emptied.shortened(view.placement())).collect();
         let is_on = view.is_some_and(|view| view.placement().journals.is_on());
         JournalStatus { shortened, ..self.storage.journal.status(is_on) }
-    }
-
-    /// What the node has to tell its operator beside its status.
-    pub(crate) async fn notices(&self) -> Notices {
-        let ends = self.local.access.iter().flat_map(|access| access.ends());
-        let expiries = ends.filter(|end| end.is_soon).map(|end| end.expiry).collect();
-        let data_dir = self.data_dir.clone();
-        let logs = tokio::task::spawn_blocking(move || forked_logs(&data_dir)).await;
-        // A directory that cannot be read ends the node anyway.
-        let logs = logs.into_iter().flatten().flatten();
-        Notices { expiries, forked_logs: logs.map(|path| path.display().to_string()).collect() }
     }
 
     /// The snapshots that a plugin still needs.

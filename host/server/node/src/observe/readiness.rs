@@ -97,7 +97,7 @@ impl Observer {
     fn awaited(&self, joined: &Joined) -> usize {
         let (view, (balancing, jobs)) = joined.log.state().view_with_jobs();
         let published = joined.log.state().view();
-        let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms: self.local.env.wall_ms() };
+        let guide = Guide { balancing, jobs: &jobs, now_ms: self.local.env.wall_ms() };
         let left = |placement| balance::awaited(placement, joined.node, &guide);
         // What has arrived counts only once the published view shows it, too.
         left(view.placement()).max(left(published.placement()))

@@ -1,12 +1,11 @@
 //! The status of a node, with its opinions of the other members.
 
-use super::{Membership, Observer};
+use super::Observer;
 use crate::context::Joined;
 use crate::shards::ShardPort;
 use crate::snapshots::Backlog;
 use crate::transport;
 use std::collections::BTreeMap;
-use zepto_client::admin;
 use zepto_cluster::balance;
 use zepto_cluster::topology::{Assignment, Member, MemberState, Placement};
 use zepto_control::ControlLog;
@@ -18,26 +17,6 @@ use zepto_protocol::message::{LogCounters, MemberStatus, PluginStatus, Status};
 use zepto_store::StoreCounters;
 
 impl Observer {
-    /// The status with its diagnosis, or what the node waits for to become a member.
-    pub(super) async fn report(&self) -> Result<admin::Report, super::NotMember> {
-        let Membership { joined, snapshots } = self.membership()?;
-        let status = self.status(joined);
-        let emptied = self.emptied.last();
-        let gaps = snapshots.gaps(None);
-        let restores = snapshots.list_restores();
-        let journal = Some(self.journal_status());
-        let mut report = admin::Report::with_journal(status, emptied, gaps, &restores, journal);
-        report.commit.clone_from(&self.commit);
-        report.add_uploads(&self.local.peers).await;
-        report.add_history(self.storage.history_status());
-        report.add_space(self.storage.space_status());
-        report.add_disks(&joined.log.state().view().placement().reported_disks());
-        report.add_second_cluster(self.second_cluster.get());
-        let links = crate::membership::links::answer(joined);
-        report.add_members(&self.local.peers, self.local.secret.is_some(), links).await;
-        Ok(report)
-    }
-
     /// The status as of now.
     pub(crate) fn status(&self, joined: &Joined) -> Status {
         let state = joined.log.state();

@@ -3,10 +3,7 @@
 //! promised to wait for it. A node gives this promise to one other node only, so two nodes that
 //! know each other never found two clusters.
 //!
-//! The ids that count are those that the nodes tell, not those of discovery. Earlier releases
-//! compare their own id with those of discovery. Where these differ, such a node may ask for
-//! promises although its id is not the lowest, or not ask although it is. So a node gives way to
-//! one that has a promise, and founds in place of one that does not ask.
+//! The ids that count are those that the nodes tell, not those of discovery.
 
 use super::Seeds;
 use super::identify::{Who, name_of};
@@ -18,7 +15,6 @@ use futures_util::StreamExt;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use tokio::time::{Instant, sleep};
-use zepto_core::version::Version;
 use zepto_plugin::manager::DiscoveryReport;
 use zepto_plugin::plugins::Plugins;
 use zepto_plugin::vet::Discovered;
@@ -31,8 +27,6 @@ const ASK_WITHIN: Duration = Duration::from_secs(1);
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
 /// How long discovery's answer must not change if the number of nodes is not configured.
 const STABLE_AFTER: Duration = Duration::from_secs(3);
-/// Time for a node of an earlier release to ask for promises, if discovery has other ids.
-const TURN: Duration = Duration::from_secs(5);
 /// Time between two log lines about what the node waits for.
 const LOG_EVERY: Duration = Duration::from_secs(10);
 
@@ -52,22 +46,19 @@ struct Candidate<'a> {
     expect: Option<u16>,
     /// Whether discovery has listed a node under another id than its own.
     has_other_ids: bool,
-    /// Since when nothing is missing but a founder.
-    ready_since: Option<Instant>,
 }
 
 /// Whether this node, which belongs to no cluster, must found one; otherwise it must join one.
-/// Waits until that is decided. A founder gets the ids of the nodes with older programs.
+/// Waits until that is decided.
 pub(crate) async fn may_found(
     local: &Local,
     founding: &Founding,
     condition: &Condition,
     seeds: &Seeds,
     expect: Option<u16>,
-) -> Option<Vec<String>> {
+) -> bool {
     founding.set_free();
-    let mut candidate =
-        Candidate { local, founding, seeds, expect, has_other_ids: false, ready_since: None };
+    let mut candidate = Candidate { local, founding, seeds, expect, has_other_ids: false };
     let mut logged: Option<Instant> = None;
     let mut seen: Option<(Vec<_>, Instant)> = None;
     loop {
@@ -84,9 +75,9 @@ pub(crate) async fn may_found(
         seen = Some((addresses, since));
         let is_stable = expect.is_some() || now >= since + STABLE_AFTER;
         let why = match candidate.round(has_answer.then_some(&listed)).await {
-            Ok(older) if is_stable => return Some(older),
-            Ok(_) => "discovery to settle".to_owned(),
-            Err(Stop::Join) => return None,
+            Ok(()) if is_stable => return true,
+            Ok(()) => "discovery to settle".to_owned(),
+            Err(Stop::Join) => return false,
             Err(Stop::Wait(why)) if report.is_some_and(|report| report.held.is_some()) => {
                 format!("{why}; an answer of discovery that removes nodes is held")
             }
@@ -102,11 +93,9 @@ pub(crate) async fn may_found(
 }
 
 impl Candidate<'_> {
-    /// Succeeds if no cluster exists, and all other nodes wait for this one to found it. Returns
-    /// those with older programs.
-    async fn round(&mut self, listed: Option<&[Discovered]>) -> Result<Vec<String>, Stop> {
+    /// Succeeds if no cluster exists, and all other nodes wait for this one to found it.
+    async fn round(&mut self, listed: Option<&[Discovered]>) -> Result<(), Stop> {
         let local = self.local;
-        let ready_since = self.ready_since.take();
         let silent_seed = self.ask_seeds().await?;
         let listed = listed.ok_or_else(|| Stop::Wait("the first answer of discovery".into()))?;
         let others = self.survey(listed).await?;
@@ -114,18 +103,12 @@ impl Candidate<'_> {
             return Err(Stop::Wait(format!("the seed {seed}")));
         }
         waits("this node", Some(self.founding.answer(&local.name, false)))?;
-        let since = *self.ready_since.insert(ready_since.unwrap_or_else(Instant::now));
-        let is_late = self.has_other_ids && since.elapsed() >= TURN;
-        let will_ask = |other: &Connection| !is_late || other.version().keeps_plugins();
-        let lower = others.iter().find(|(name, other)| **name < local.name && will_ask(other));
-        if let Some((lowest, _)) = lower {
+        if let Some(lowest) = others.keys().find(|name| **name < local.name) {
             return Err(Stop::Wait(format!("{lowest} to found a cluster: its id is the lowest")));
         }
         let states = join_all(others.values().map(|other| state_of(local, other, true))).await;
         others.keys().zip(states).try_for_each(|(name, state)| waits(name, state))?;
-        waits("this node", Some(self.founding.answer(&local.name, true)))?;
-        let older = others.into_iter().filter(|(_, other)| other.version() < Version::NEWEST);
-        Ok(older.map(|(name, _)| name).collect())
+        waits("this node", Some(self.founding.answer(&local.name, true)))
     }
 
     /// Asks the configured seeds for a cluster. Returns one that does not answer.

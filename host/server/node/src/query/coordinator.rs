@@ -11,7 +11,7 @@ use zepto_cluster::view::{OFFLINE, View};
 use zepto_control::ControlLog;
 use zepto_core::{NodeId, PartitionId, Refusal};
 use zepto_protocol::message::{
-    Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SeriesQuery, SubQuery,
+    Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SubQuery,
 };
 use zepto_protocol::{AskError, ask_part};
 use zepto_rpc::{HandlerError, Peers};
@@ -68,14 +68,6 @@ impl<L: ControlLog> Coordinator<L> {
             QueryKind::Series { table, symbol, range, of } => {
                 let table = *table;
                 let id = symbol_id(&self.log, symbol, until).await?;
-                let of = match *of {
-                    SeriesQuery::UnconfirmedLast(kinds)
-                        if !self.log.state().version().has_direct_last() =>
-                    {
-                        SeriesQuery::Last(kinds)
-                    }
-                    ref of => of.clone(),
-                };
                 let target = |view: &View| {
                     let partition = view.route(table, id).partition;
                     let epoch = view.epoch(partition);
@@ -108,18 +100,13 @@ impl<L: ControlLog> Coordinator<L> {
         F: Future<Output = Result<PartialResult, HandlerError>>,
     {
         let mut gathered = Gathered::default();
-        let may_ask_log = partial && self.log.state().version().has_partial_parts();
         loop {
             let view = self.log.state().view();
             let answers = gathered.missing(&view).into_iter().map(|owner| {
                 let target = move |view: &View| {
                     let owner = running_owner(view, owner)?.id;
                     let ownership = view.ownership(owner);
-                    let part = if may_ask_log {
-                        SubQuery::PartialSummary { ownership }
-                    } else {
-                        SubQuery::Summary { ownership }
-                    };
+                    let part = SubQuery::Summary { ownership, is_partial: partial };
                     Ok(Target { owner, ownership, part })
                 };
                 let answer = self.ask_owner(target, until, &local);

@@ -162,7 +162,7 @@ impl Connection {
 }
 
 fn begin(note: &[u8], own: Option<&Permit>, owner: &Owner, poller: &Arc<Poller>) -> Option<Begun> {
-    let QueryKind::Series { table, symbol, range, of } = message::decode(note).ok()? else {
+    let QueryKind::Series { table, symbol, range, of } = message::decode_request(note).ok()? else {
         return None;
     };
     let restriction = own.and_then(|own| own.caller.restriction());

@@ -46,9 +46,9 @@ impl Owner {
         if let Ok(page) = &mut page {
             self.name(page);
         }
-        let response = Response::Read(ReadAnswer::of_step(page));
+        let response = Response::Read(ReadAnswer::Step(page.map(Box::new)));
         let encoded = response.encode();
-        if let Response::Read(ReadAnswer::Step(Ok(page)) | ReadAnswer::Chunks(page, _)) = response {
+        if let Response::Read(ReadAnswer::Step(Ok(page))) = response {
             page.block.recycle();
         }
         Ok(encoded)

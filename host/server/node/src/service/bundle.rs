@@ -72,7 +72,8 @@ impl<N: Asked> Series<'_, N> {
             return Err(refused(Refusal::LimitReached, &text));
         }
         let partition = self.node.partition(self.table, symbol)?;
-        let cut = self.read(ReadRequest::Ends([partition].into_iter().collect())).await?;
+        let partitions = [partition].into_iter().collect();
+        let cut = self.read(ReadRequest::Ends { partitions, is_partial: false }).await?;
         let ReadAnswer::Ends { index, ends } = cut else { return Err(mismatch()) };
         let [end] = ends[..] else { return Ok(None) };
         let read = |question: Question| {

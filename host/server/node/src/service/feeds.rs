@@ -10,15 +10,12 @@ use zepto_cluster::topology::writers::{Numbers, Scope, Taking, WriterStep};
 use zepto_cluster::topology::{FeedPosition, Topology};
 use zepto_control::{Command, ControlLog};
 use zepto_core::Refusal;
-use zepto_core::version::Version;
 use zepto_protocol::message::Response;
 use zepto_rpc::{HandlerError, Peers};
 
 /// All positions that were kept before the call.
 pub(crate) async fn positions(log: &Log, within: Duration) -> Result<Response, HandlerError> {
-    if let Some(older) = older_cluster(log, within, Version::keeps_feed_positions).await? {
-        return Ok(older);
-    }
+    catch_up(log, within).await?;
     let positions = log.state().with_topology(|topology| topology.feeds.iter().copied().collect());
     Ok(Response::FeedPositions { positions, index: log.state().view().index() })
 }
@@ -41,12 +38,6 @@ pub(crate) async fn keep(
     }
     let log = &joined.log;
     let within = until.saturating_duration_since(Instant::now());
-    // This node may learn of an upgrade later than the client.
-    if !log.state().version().keeps_feed_positions()
-        && let Some(older) = older_cluster(log, within, Version::keeps_feed_positions).await?
-    {
-        return Ok(older);
-    }
     committed(log.propose(Command::KeepFeedPosition { position }, within).await)?;
     Ok(Response::FeedPositionKept)
 }
@@ -75,16 +66,16 @@ fn is_less_reliable(Topology { placement, feeds, .. }: &Topology, position: &Fee
 
 /// All writers that were admitted before the call.
 pub(crate) async fn writers(log: &Log, within: Duration) -> Result<Response, HandlerError> {
-    let older = older_cluster(log, within, Version::keeps_writers).await?;
-    let all = || log.state().with_topology(|topology| topology.writers.iter().cloned().collect());
-    Ok(older.unwrap_or_else(|| Response::Writers(all())))
+    catch_up(log, within).await?;
+    let all = log.state().with_topology(|topology| topology.writers.iter().cloned().collect());
+    Ok(Response::Writers(all))
 }
 
 /// All names that were taken before the call.
 pub(crate) async fn names(log: &Log, within: Duration) -> Result<Response, HandlerError> {
-    let older = older_cluster(log, within, Version::keeps_writers).await?;
-    let all = || log.state().with_topology(|topology| topology.named_writers().collect());
-    Ok(older.unwrap_or_else(|| Response::ProducerNames(all())))
+    catch_up(log, within).await?;
+    let all = log.state().with_topology(|topology| topology.named_writers().collect());
+    Ok(Response::ProducerNames(all))
 }
 
 /// Commits the step by which a client takes, renews or gives up a producer name or the lease on a
@@ -99,12 +90,6 @@ pub(crate) async fn step(
 ) -> Result<Response, HandlerError> {
     let log = &joined.log;
     let state = joined.log.state();
-    let knows_step = |version| version >= step.since();
-    if !knows_step(state.version())
-        && let Some(older) = older_cluster(log, sync::left(until), knows_step).await?
-    {
-        return Ok(older);
-    }
     if matches!(step, WriterStep::Keep { .. }) {
         sync::cluster(joined, peers, until).await?;
     }
@@ -125,16 +110,4 @@ pub(crate) async fn step(
         sync::members(joined, peers, index, until).await?;
     }
     Ok(Response::Writer(held))
-}
-
-/// Waits until this node knows everything that was decided before the call. If the cluster is too
-/// old, returns its version as the answer.
-pub(super) async fn older_cluster(
-    log: &Log,
-    within: Duration,
-    is_enough: impl Fn(Version) -> bool,
-) -> Result<Option<Response>, HandlerError> {
-    catch_up(log, within).await?;
-    let cluster = log.state().version();
-    Ok((!is_enough(cluster)).then_some(Response::Version { cluster, program: Version::NEWEST }))
 }

@@ -43,7 +43,7 @@ pub(super) async fn check(
     let losses: Vec<&Loss> =
         placement.recovery.losses.iter().filter(|it| is_later(it.index)).collect();
     at_risk.retain(|partition, _| losses.iter().any(|loss| loss.partitions.contains(*partition)));
-    if at_risk.is_empty() || !state.version().checks_named_producers() {
+    if at_risk.is_empty() {
         return Ok(());
     }
     // A power cut is a loss, too, but spares the ticks before a position. The log knows the cause

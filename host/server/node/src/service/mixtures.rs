@@ -1,13 +1,11 @@
 //! Has the control log keep the books that feeds have mixed, and tells them to queries.
 
 use crate::log::Log;
-use crate::service::feeds::older_cluster;
 use crate::service::refusal::{committed, refused};
 use core::time::Duration;
 use zepto_cluster::topology::mixtures::Mixture;
 use zepto_control::{Command, ControlLog};
 use zepto_core::Refusal;
-use zepto_core::version::Version;
 use zepto_protocol::message::Response;
 use zepto_rpc::HandlerError;
 
@@ -16,11 +14,8 @@ pub(crate) async fn note(
     mixtures: Vec<Mixture>,
     within: Duration,
 ) -> Result<Response, HandlerError> {
-    if let Some(older) = older_cluster(log, within, Version::keeps_mixtures).await? {
-        return Ok(older);
-    }
     committed(log.propose(Command::NoteMixtures { mixtures }, within).await)?;
-    Ok(Response::Mixtures(Vec::new()))
+    Ok(Response::Noted)
 }
 
 /// Those of one series or of a table, once this node has applied the log up to `applied`.

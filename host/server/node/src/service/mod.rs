@@ -23,7 +23,7 @@ use crate::journal::sync;
 use crate::log::Log;
 use crate::membership::start::Joining;
 use crate::membership::{admit, links};
-use crate::observe::Observer;
+use crate::observe::{Audience, Observer};
 use crate::plugins;
 use crate::plugins::deploy::Deployer;
 use crate::query::{DirectQueries, Queries};
@@ -62,9 +62,7 @@ const LAST_SYNC_WITHIN: Duration = Duration::from_secs(1);
 /// The time that a request has after its node has left, if it may wait long for entries of the log.
 fn time_after_leaving(request: &Request) -> Option<Duration> {
     match request {
-        Request::Placement { .. } | Request::PlacementNews { .. } | Request::News(_) => {
-            Some(Duration::ZERO)
-        }
+        Request::Placement(_) => Some(Duration::ZERO),
         Request::Sync
         | Request::SyncNode { .. }
         | Request::KeepFeedPosition(_)
@@ -189,22 +187,17 @@ impl Service {
             }
             Request::Status => Response::Status(Box::new(self.observer.status(joined()?))),
             Request::Activity => Response::Activity(Box::new(self.observer.activity(joined()?))),
-            Request::Commit => {
-                Response::Commit { node: joined()?.node, commit: self.observer.commit.clone() }
+            Request::Report { with_snapshots } => {
+                self.parts()?;
+                let is_restricted = caller.is_some_and(|caller| caller.restriction().is_some());
+                let audience =
+                    if is_restricted { Audience::Restricted } else { Audience::Unrestricted };
+                let answer =
+                    Box::pin(self.observer.answer_report(audience, with_snapshots, deadline));
+                answer.await.map_err(|why| refused(Refusal::NotReady, &why.to_string()))?
             }
-            Request::SecondCluster => {
-                Response::SecondCluster(self.observer.second_cluster.get().map(Box::new))
-            }
-            Request::Placement { after, wait_ms } => {
-                placement::wait(log()?.state(), after, wait_ms, deadline).await;
-                return Ok(self.placements.complete(log()?.state()));
-            }
-            Request::PlacementNews { after, wait_ms } => {
-                placement::wait(log()?.state(), after, wait_ms, deadline).await;
-                return Ok(self.placements.news(log()?.state(), after));
-            }
-            Request::News(request) => {
-                return Ok(self.placements.forks_or_news(log()?.state(), request, deadline).await);
+            Request::Placement(request) => {
+                return Ok(self.placements.answer(log()?.state(), request, deadline).await);
             }
             Request::Query(query) => return self.parts()?.queries.answer(query, deadline).await,
             Request::Read(request) => {
@@ -228,7 +221,6 @@ impl Service {
             }
             Request::Tables { is_current } => tables::known(log()?, is_current, left).await?,
             Request::Deletions => delete::known(log()?, left).await?,
-            Request::Emptied => Response::Emptied(self.observer.emptied.last()),
             Request::Retention => Response::Retention(retention(&joined()?.shards)),
             Request::Journal => {
                 let status = self.observer.journal_status();
@@ -244,17 +236,13 @@ impl Service {
             Request::FeedPositions => feeds::positions(log()?, left).await?,
             Request::Writers => feeds::writers(log()?, left).await?,
             Request::ProducerNames => feeds::names(log()?, left).await?,
-            Request::WaitingProducers => {
-                let waiting = joined()?.shards.iter().map(|it| it.counters().waiting_producers);
-                Response::WaitingProducers(waiting.sum())
-            }
             // A node that stops lets its lanes wait.
             Request::Links if self.observer.condition.is_draining() => {
                 return Err(refused(Refusal::Draining, "the node is stopping"));
             }
             Request::Links => Response::Links(links::answer(joined()?)),
             Request::Clients => Response::Clients(self.observer.clients(joined()?).await?),
-            Request::Notices => Response::Notices(self.observer.notices().await),
+            Request::Notices => Response::Notices(Box::new(self.observer.notices(joined()?).await)),
             Request::Balance => {
                 let placement = Box::new(log()?.state().view().placement().clone());
                 Response::Balance { balancing: log()?.state().balancing(), placement }
@@ -344,7 +332,7 @@ impl Service {
                     return Err(refused(Refusal::Malformed, "it is about another node"));
                 }
                 self.observer.second_cluster.note(*second);
-                Response::SecondCluster(None)
+                Response::Noted
             }
             Request::SyncNode { index } => {
                 let has_journal =
@@ -424,15 +412,6 @@ impl Handler for Service {
     fn hello(&self, hello: &Hello, _from: SocketAddr) -> Result<Welcome, (HelloRefusal, String)> {
         let joined = self.parts.get().map(|parts| &parts.joined);
         let cluster = joined.map(|joined| joined.cluster);
-        let version = joined.map_or(Version::FIRST, |joined| joined.log.state().version());
-        if hello.identity.role == zepto_rpc::Role::Node && hello.version() < version {
-            let text = format!(
-                "the cluster has version {version}, and this node's program knows only version {}: \
-                 install the release that the other nodes have",
-                hello.version()
-            );
-            return Err((HelloRefusal::Version, text));
-        }
         let known = joined.and_then(|joined| {
             let view = joined.log.state().view();
             view.placement().member(hello.identity.node).map(|member| member.incarnation)
@@ -476,7 +455,13 @@ impl Handler for Service {
         request: Vec<u8>,
         deadline: Instant,
     ) -> Result<Vec<u8>, HandlerError> {
-        let request = message::decode(&request).map_err(malformed)?;
+        let request = match Request::decode(&request) {
+            Err(unknown @ MessageError::NotUnderstood(_)) => {
+                let why = format!("{unknown}; upgrade node {}", self.local.name);
+                return Ok(Response::Unsupported { why }.encode());
+            }
+            request => request.map_err(malformed)?,
+        };
         let call = Call { service: self, peer: &peer, caller: self.caller(&peer)?, deadline };
         match request {
             Request::Bundle(all) => Box::pin(bundle::answer(&call, *all)).await,

@@ -21,7 +21,6 @@ use zepto_control::raft::PeerRole;
 use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::hash::partition_of;
 use zepto_core::limits::SNAPSHOT_LABEL_MAX;
-use zepto_core::version::Version;
 use zepto_core::{PartitionId, Refusal};
 use zepto_protocol::ask;
 use zepto_protocol::message::{Operation, Request, Response};
@@ -46,13 +45,10 @@ pub(crate) async fn operate(
     }
     // While copies move, owners propose all the time, so an operator's proposal may need retries.
     let outcome = propose_with_retry(log, deadline, |placement| {
-        let command = command_of(log, placement, &operation, now_ms);
-        command.and_then(|command| readable(command, log.state().version()))
+        command_of(log, placement, &operation, now_ms)
     });
     let index = committed(outcome.await?)?;
-    if let Operation::Drain { node } = &operation
-        && log.state().version().weighs_disks()
-    {
+    if let Operation::Drain { node } = &operation {
         let kept = propose_with_retry(log, deadline, |placement| {
             let &Member { id: node, incarnation, .. } = member(placement, node)?;
             Ok::<_, HandlerError>(Command::KeepDrain { node, incarnation, lasts: true })
@@ -161,7 +157,7 @@ fn command_of(
             begin_snapshot(log, label, directory, asked_by, now_ms, *within_ms)?
         }
         Operation::CancelSnapshot { asked_by } => {
-            let snapshots = log.state().snapshots().unwrap_or_default();
+            let snapshots = log.state().snapshots();
             let running = snapshots.running();
             let none = || refused(Refusal::Malformed, "no snapshot is being written");
             let id = running.ok_or_else(none)?.id;
@@ -238,7 +234,7 @@ fn begin_snapshot(
     if !directory.is_empty() && !directory.starts_with('/') {
         return wrong(format!("{directory:?} is not an absolute path, such as /backup/zepto"));
     }
-    let snapshots = log.state().snapshots().unwrap_or_default();
+    let snapshots = log.state().snapshots();
     let mut name = name_of(now_ms, label);
     while snapshots.named(&name).is_some() {
         name += "-again";
@@ -286,19 +282,6 @@ fn leaving_member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member
         return Err(refused(Refusal::Malformed, &text));
     }
     Ok(member)
-}
-
-/// Refuses a command that members with older programs could not read.
-fn readable(command: Command, version: Version) -> Result<Command, HandlerError> {
-    if command.since() <= version {
-        return Ok(command);
-    }
-    let text = format!(
-        "this needs version {} of the cluster, which has version {version} until the last node \
-         runs a newer program",
-        command.since()
-    );
-    Err(refused(Refusal::Malformed, &text))
 }
 
 fn partition(

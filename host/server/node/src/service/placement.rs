@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use tokio::time::Instant;
 use zepto_control::State;
 use zepto_core::lock::Lock;
-use zepto_protocol::message::{Forks, NewsRequest, Response};
+use zepto_protocol::message::{Forks, PlacementRequest, Response};
 
 /// What an encoded placement depends on.
 #[derive(PartialEq)]
@@ -26,7 +26,7 @@ pub(crate) struct PlacementAnswers(Mutex<Cached>);
 
 impl PlacementAnswers {
     /// The encoded placement.
-    pub fn complete(&self, state: &State) -> Vec<u8> {
+    fn complete(&self, state: &State) -> Vec<u8> {
         let view = state.view();
         let symbols = state.symbols_len();
         let key = Some(Key { view_index: view.index(), symbols });
@@ -39,7 +39,7 @@ impl PlacementAnswers {
     }
 
     /// The encoded placement if its index is above `after`, else a few bytes.
-    pub fn news(&self, state: &State, after: u64) -> Vec<u8> {
+    fn news(&self, state: &State, after: u64) -> Vec<u8> {
         let view = state.view();
         if view.index() > after {
             return self.complete(state);
@@ -50,10 +50,10 @@ impl PlacementAnswers {
     }
 
     /// Waits for news. A client gets no placement from behind a fork that it does not know.
-    pub async fn forks_or_news(
+    pub async fn answer(
         &self,
         state: &State,
-        request: NewsRequest,
+        request: PlacementRequest,
         deadline: Instant,
     ) -> Vec<u8> {
         let unknown_forks = || {
@@ -72,7 +72,7 @@ impl PlacementAnswers {
 }
 
 /// Waits until the index of the placement is above `after`, or `wait_ms` has passed.
-pub(crate) async fn wait(state: &State, after: u64, wait_ms: u32, deadline: Instant) {
+async fn wait(state: &State, after: u64, wait_ms: u32, deadline: Instant) {
     let left = deadline.saturating_duration_since(Instant::now());
     let until = Instant::now() + Duration::from_millis(u64::from(wait_ms)).min(left * 3 / 4);
     // Symbols change the index without a new view, so wait until the placement itself is newer.

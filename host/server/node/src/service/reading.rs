@@ -6,7 +6,6 @@ use crate::service::symbols;
 use crate::service::{Call, Parts};
 use tokio::time::Instant;
 use zepto_control::ControlLog;
-use zepto_core::version::Version;
 use zepto_core::{NodeId, Refusal};
 use zepto_protocol::message::{ReadAnswer, ReadRequest, Request, Response};
 use zepto_protocol::{AskError, ask_living};
@@ -22,8 +21,12 @@ pub(super) async fn answer(
     let log = &joined.log;
     let left = deadline.saturating_duration_since(Instant::now());
     let answer = match request {
-        ReadRequest::Ends(partitions) => queries.ends(&partitions, deadline).await?,
-        ReadRequest::PartialEnds(partitions) => queries.partial_ends(&partitions, deadline).await?,
+        ReadRequest::Ends { partitions, is_partial: false } => {
+            queries.ends(&partitions, deadline).await?
+        }
+        ReadRequest::Ends { partitions, is_partial: true } => {
+            queries.partial_ends(&partitions, deadline).await?
+        }
         ReadRequest::Step(step) => {
             let own =
                 call.caller.as_ref().and_then(Caller::restriction).cloned().unwrap_or_default();
@@ -65,9 +68,7 @@ pub(super) async fn forward(
     };
     match ask_living(peers, &address, &request, left).await {
         Ok(response) => Ok(response.encode()),
-        Err(AskError::Unsupported(_)) => {
-            Ok(Response::Version { cluster: state.version(), program: Version::NEWEST }.encode())
-        }
+        Err(AskError::Unsupported(why)) => Ok(Response::Unsupported { why }.encode()),
         // Report `Offline`: the reader would blame these refusals on this node, and ask other nodes
         // to forward.
         Err(AskError::Refused { reason: Refusal::NotReady | Refusal::Draining, text }) => {

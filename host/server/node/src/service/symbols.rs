@@ -39,11 +39,9 @@ pub(crate) async fn intern(
 fn find(log: &impl ControlLog, names: &[String]) -> Result<Vec<Option<u32>>, HandlerError> {
     log.state().with_topology(|topology| {
         let id = |name: &String| {
-            topology.symbols.find(name, topology.version).map_err(|error| {
+            topology.symbols.find(name).map_err(|error| {
                 let reason = match error {
                     SymbolError::Length(_) | SymbolError::Character => Refusal::Malformed,
-                    // A new cluster has its version in a moment, and clients ask again until then.
-                    SymbolError::Version(_) => Refusal::NotReady,
                     SymbolError::Full => Refusal::LimitReached,
                 };
                 refused(reason, &Refused::symbol(name, error).to_string())
@@ -151,7 +149,6 @@ async fn catch_up(log: &impl ControlLog, within: Duration) -> Result<(), Handler
 mod tests {
     use super::*;
     use crate::testing::StubLog;
-    use zepto_core::version::Version;
 
     async fn ask(log: &StubLog, names: &[&str]) -> Result<Vec<u32>, HandlerError> {
         let names = names.iter().map(|name| (*name).to_owned()).collect();
@@ -172,19 +169,6 @@ mod tests {
         assert!(matches!(ask(&log, &["B", "A", "B"]).await.as_deref(), Ok([1, 0, 1])));
         let new = ask(&log, &["A", "C"]).await;
         assert!(matches!(new, Err(HandlerError::Refused(Refusal::Overloaded, _))), "{new:?}");
-    }
-
-    #[tokio::test]
-    async fn clients_wait_for_new_cluster_version() {
-        let log = log();
-        let asked = ask(&log, &["BRN FMJ0024!"]).await;
-        let Err(HandlerError::Refused(Refusal::NotReady, text)) = asked else {
-            panic!("{asked:?}")
-        };
-        assert!(text.contains("\"BRN FMJ0024!\"") && text.contains("version 3"), "{text}");
-        log.apply(&Command::Upgrade { version: Version::EXCHANGE_NAMES });
-        let asked = ask(&log, &["BRN FMJ0024!"]).await;
-        assert!(matches!(asked, Err(HandlerError::Refused(Refusal::Overloaded, _))), "{asked:?}");
     }
 
     #[tokio::test]

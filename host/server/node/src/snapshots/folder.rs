@@ -94,7 +94,6 @@ pub(super) fn saved(node: NodeId, manifest: &Manifest) -> Saved {
         stop: manifest.stop.clone(),
         partitions: manifest.here().flat_map(|part| part.partitions.iter()).collect(),
         of: manifest.partitions,
-        feeds: Vec::new(),
     };
     let Manifest { ticks, scheduled: is_scheduled, writer, .. } = *manifest;
     Saved { offer, ticks, is_scheduled, writer, absence: None }
@@ -126,9 +125,8 @@ fn publish_stops(base: &Path, cluster: u128, node: NodeId) -> Result<(), Snapsho
 }
 
 impl Snapshots {
-    /// What this node tells the leader about its folder. Only a cluster of an older version needs
-    /// the positions of feeds.
-    pub(super) async fn folder(&self, with_feeds: bool) -> Folder {
+    /// What this node tells the leader about its folder.
+    pub(super) async fn folder(&self) -> Folder {
         let base = self.base.clone();
         let cluster = self.cluster;
         let node = self.node;
@@ -146,7 +144,6 @@ impl Snapshots {
         let found = |manifest: Manifest| {
             let mut saved = saved(node, &manifest);
             saved.absence = self.notes.unreadable.locked().get(&manifest.name).cloned();
-            saved.offer.feeds = if with_feeds { manifest.feeds } else { Vec::new() };
             saved
         };
         let absence = |name: &str| match unreadable.iter().find(|(other, _)| other == name) {

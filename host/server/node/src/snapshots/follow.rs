@@ -26,15 +26,12 @@ pub(super) async fn run(snapshots: Arc<Snapshots>) {
     let mut returned = 0;
     loop {
         let index = state.index();
-        if let Some(known) = state.snapshots() {
-            if !end_work(&snapshots, &known).await {
-                cleaned_up = CleanUp::default();
-            }
-            if cleaned_up.is_due(&known)
-                && clean_up(&snapshots, &known, cleaned_up.is_first()).await
-            {
-                cleaned_up = CleanUp::done(&known);
-            }
+        let known = state.snapshots();
+        if !end_work(&snapshots, &known).await {
+            cleaned_up = CleanUp::default();
+        }
+        if cleaned_up.is_due(&known) && clean_up(&snapshots, &known, cleaned_up.is_first()).await {
+            cleaned_up = CleanUp::done(&known);
         }
         let auto_restores = Arc::clone(&state.view().placement().auto_restores);
         if !auto_restores.is_running() && returned != auto_restores.changed {
@@ -63,7 +60,7 @@ async fn clean_up(snapshots: &Snapshots, known: &Known, is_first: bool) -> bool 
     if is_current && snapshots.log.read_barrier(BARRIER_WITHIN).await.is_err() {
         return false;
     }
-    let Some(known) = snapshots.log.state().snapshots() else { return false };
+    let known = snapshots.known();
     for (base, name) in left {
         let snapshot = known.named(&name);
         // Another node that shares the directory may be stopping just now.

@@ -48,9 +48,8 @@ pub(super) async fn run(snapshots: Arc<Snapshots>) {
     loop {
         let index = state.index();
         let mut pause = CHECK_EVERY;
-        if snapshots.log.is_leader()
-            && let Some(known) = state.snapshots()
-        {
+        if snapshots.log.is_leader() {
+            let known = state.snapshots();
             match known.running() {
                 Some(snapshot) => pause = advance(&snapshots, snapshot, &mut watch).await,
                 None => begin_if_due(&snapshots, &known).await,

@@ -8,21 +8,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_cluster::recovery::RecoveryStep;
 use zepto_cluster::recovery::losses::Loss;
-use zepto_cluster::recovery::restore::PATIENCE;
 use zepto_cluster::topology::snapshots::Snapshots as Known;
 use zepto_cluster::view::View;
 use zepto_control::{Command, ControlLog};
 use zepto_core::PartitionId;
 use zepto_core::limits::LOSS_REPORTED_MS;
-use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
 use zepto_protocol::message::{Gaps, RecoveryReport};
 
 /// Longest time between two checks for losses.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// Time in which the leader begins a restore, in a cluster below `Version::RETURNS`. The log of
-/// such a cluster does not tell that nothing will be restored.
-const BEGINS_WITHIN: Duration = PATIENCE.saturating_mul(2);
 
 /// What a node knows about losses and restores at one moment.
 struct Sight {
@@ -32,9 +27,6 @@ struct Sight {
     emptied: Vec<Arc<Loss>>,
     /// The losses recorded in the control log, the newest first.
     recorded: Vec<Loss>,
-    /// Partitions that this node expected to be restored while the cluster had an older version.
-    expected: Partitions,
-    has_returns: bool,
     /// Whether this node is set up for automatic restore. If not, ticks count as lost until a part
     /// of a restore covers them.
     may_auto_restore: bool,
@@ -46,18 +38,15 @@ impl Sight {
         let state = snapshots.log.state();
         // The view is published last, so all else is at least as new.
         let view = state.view();
-        let has_returns = view.placement().auto_restores.history(PartitionId(0)).is_some();
         let mut emptied = snapshots.emptied.all();
         // Only the view tells whether an emptied partition awaits its ticks.
         emptied.retain(|one| one.index <= view.index());
         Self {
             recorded: snapshots.emptied.recorded(view.placement()),
             view,
-            known: state.snapshots().unwrap_or_default(),
+            known: state.snapshots(),
             emptied,
-            expected: snapshots.expected.locked().clone(),
-            has_returns,
-            may_auto_restore: snapshots.may_auto_restore() && state.version().keeps_snapshots(),
+            may_auto_restore: snapshots.may_auto_restore(),
             now_ms: snapshots.env.wall_ms(),
         }
     }
@@ -68,26 +57,12 @@ impl Sight {
     }
 
     fn is_returning(&self, partition: PartitionId) -> bool {
-        let placement = self.view.placement();
-        let restores = &self.known.restores;
-        let auto_restores = &placement.auto_restores;
-        let emptying = self.last_emptying(partition);
-        let is_expected = self.expected.contains(partition);
-        if self.has_returns {
-            return auto_restores.awaits(partition).is_some_and(|awaited| {
-                auto_restores.parts_of(partition).next().is_some()
-                    || (self.may_auto_restore
-                        && (!awaited.is_mixed || is_expected || emptying.is_some()))
-            });
-        }
-        let base_epoch = placement.assignment(partition).map_or(0, |one| one.base_epoch.0);
-        let is_recent = |one: &Loss| {
-            Duration::from_millis(self.now_ms.saturating_sub(one.at_ms)) < BEGINS_WITHIN
-        };
-        restores.is_returning(partition, base_epoch)
-            || (self.may_auto_restore
-                && !restores.has_begun(partition, base_epoch)
-                && (is_expected || emptying.is_some_and(is_recent)))
+        let auto_restores = &self.view.placement().auto_restores;
+        auto_restores.awaits(partition).is_some_and(|awaited| {
+            let is_empty = !awaited.is_mixed || self.last_emptying(partition).is_some();
+            auto_restores.parts_of(partition).next().is_some()
+                || (self.may_auto_restore && is_empty)
+        })
     }
 
     /// The partitions whose ticks have not all been restored since an entry emptied them.

@@ -113,8 +113,6 @@ pub(crate) struct Snapshots {
     notes: Arc<Notes>,
     /// The progress of the ticks that this node sends for an automatic restore.
     sending: Mutex<Option<Arc<Gauges>>>,
-    /// In a cluster of an older version: the partitions whose ticks will be restored.
-    expected: Mutex<Partitions>,
     is_stopping: AtomicBool,
 }
 
@@ -160,7 +158,6 @@ impl Snapshots {
             parts: Parts::default(),
             notes: Notes::open(&config.data_dir),
             sending: Mutex::default(),
-            expected: Mutex::default(),
             is_stopping: AtomicBool::new(false),
         }
     }
@@ -203,9 +200,9 @@ impl Snapshots {
         self.log.state().view().placement().journals.has_history
     }
 
-    /// The snapshots that the log knows; none in a cluster of a version without them.
+    /// The snapshots that the log knows.
     fn known(&self) -> Arc<Known> {
-        self.log.state().snapshots().unwrap_or_default()
+        self.log.state().snapshots()
     }
 
     /// The base directory of a snapshot on this node.
@@ -242,6 +239,11 @@ impl Snapshots {
         }
     }
 
+    /// The snapshots of the cluster, and its automatic restores.
+    pub(crate) async fn list(&self) -> SnapshotList {
+        SnapshotList { snapshots: self.list_snapshots().await, restores: self.list_restores() }
+    }
+
     /// Answers a request about snapshots.
     pub(crate) fn answer(
         &self,
@@ -249,11 +251,7 @@ impl Snapshots {
     ) -> BoxFuture<'_, Result<SnapshotAnswer, HandlerError>> {
         Box::pin(async move {
             Ok(match request {
-                SnapshotRequest::List => {
-                    let snapshots = self.list_snapshots().await;
-                    let restores = self.list_restores();
-                    SnapshotAnswer::List(SnapshotList { snapshots, restores })
-                }
+                SnapshotRequest::List => SnapshotAnswer::List(self.list().await),
                 SnapshotRequest::Part { id } => {
                     let work = self.parts.of(JobId(id));
                     SnapshotAnswer::Part(work.map(|work| work.report()))
@@ -282,23 +280,12 @@ impl Snapshots {
                     }
                     SnapshotAnswer::Part(Some(report))
                 }
-                SnapshotRequest::Offers => {
-                    let saved = self.folder(true).await.saved;
-                    let present = saved.into_iter().filter(|saved| saved.absence.is_none());
-                    SnapshotAnswer::Offers(present.map(|saved| saved.offer).collect())
-                }
-                SnapshotRequest::Folder => {
-                    let with_feeds = !self.log.state().version().keeps_returns();
-                    SnapshotAnswer::Folder(self.folder(with_feeds).await)
-                }
+                SnapshotRequest::Folder => SnapshotAnswer::Folder(self.folder().await),
                 SnapshotRequest::CancelReturn { asked_by } => self.cancel_return(&asked_by).await?,
                 SnapshotRequest::MayRestore { name, path, ticks, bytes } => {
                     self.hooks.may_restore(&name, &path, ticks, bytes).await?;
                     SnapshotAnswer::MayRestore
                 }
-                SnapshotRequest::Stored => SnapshotAnswer::Stored(
-                    self.stored().await.into_iter().map(|it| it.snapshot).collect(),
-                ),
                 SnapshotRequest::Parts => SnapshotAnswer::Parts(self.stored().await),
                 SnapshotRequest::Delete { name } => tidy::delete(self, name).await?,
             })

@@ -310,7 +310,6 @@ impl Work {
             &|id| state.with_topology(|all| all.symbols.name(id).unwrap_or_default().to_owned());
         let leftovers = Arc::clone(&self.done.locked().leftovers);
         let reuse = match directory::is_shared(&self.base, &self.name)? {
-            _ if !state.version().reads_leftovers() => Reuse::OnlyOwn,
             true => Reuse::Jointly,
             // With one copy, other programs may read all directories without the totals.
             false if number == 1 && state.view().placement().copies > 1 => Reuse::WithLeftovers,
@@ -346,11 +345,10 @@ pub(crate) struct WriteJob {
 impl WriteJob {
     pub fn new(snapshots: &Snapshots, held: Held, is_long: bool, pace: Pace) -> Self {
         let state = snapshots.log.state();
-        let has_nulls = state.version().has_null_prices();
         Self {
             held,
             state: Arc::clone(state),
-            numbers: Numbers { is_long, has_nulls },
+            numbers: Numbers { is_long, has_nulls: true },
             has_history: snapshots.has_history(),
             cluster: snapshots.cluster,
             node: snapshots.node.0,
@@ -371,7 +369,7 @@ pub(super) async fn blocking<T: Send + 'static>(
 
 /// The cut of a running snapshot.
 fn cut_of(state: &State, id: JobId) -> Option<Cut> {
-    let snapshots = state.snapshots()?;
+    let snapshots = state.snapshots();
     match &snapshots.get(id)?.stage {
         Stage::Writing(cut) => Some(cut.clone()),
         _ => None,
@@ -389,7 +387,7 @@ impl Snapshots {
         state.wait_for(id.0, APPLY_WITHIN).await.ok()?;
         // If there is an earlier part, the leader asks again.
         let has_earlier = self.parts.any().is_some();
-        let snapshot = to_prepare(&*state.snapshots()?, id, has_earlier)?.clone();
+        let snapshot = to_prepare(&state.snapshots(), id, has_earlier)?.clone();
         let base = self.base_of(&snapshot);
         let name = snapshot.name.clone();
         let own = super::folder::name_for(self.cluster, self.env.random());

@@ -76,15 +76,11 @@ impl Snapshots {
             known.iter().map(|snapshot| (snapshot.name.clone(), describe(snapshot))).collect();
         // Skip suspects instead of waiting: operators need the list most when a node is silent.
         let heard = || view.placement().members.iter().filter(|it| !self.opinions.suspects(it));
-        let stored = if self.log.state().version().tells_snapshot_parts() {
-            SnapshotRequest::Parts
-        } else {
-            SnapshotRequest::Stored
-        };
         let mut lacked_by_all = BTreeMap::<String, Partitions>::new();
-        let answers = self.ask_all(heard(), &stored, ANSWER_WITHIN);
+        let answers = self.ask_all(heard(), &SnapshotRequest::Parts, ANSWER_WITHIN);
         for (node, answer) in answers.await {
-            for SnapshotParts { snapshot, lacking } in answer.map(parts_in).unwrap_or_default() {
+            let Ok(SnapshotAnswer::Parts(parts)) = answer else { continue };
+            for SnapshotParts { snapshot, lacking } in parts {
                 let StoredSnapshot { name, cut_ms, ticks, bytes, path, is_stop } = snapshot;
                 let common = lacked_by_all.entry(name.clone()).or_insert_with(|| lacking.clone());
                 *common = common.iter().filter(|partition| lacking.contains(*partition)).collect();
@@ -182,17 +178,6 @@ impl Snapshots {
             reports.push(RestoreReport { is_whole: true, ..rest });
         }
         reports
-    }
-}
-
-/// The snapshots in a node's answer. Until all nodes are upgraded, answers name no lacking
-/// partitions, so each snapshot counts as whole.
-fn parts_in(answer: SnapshotAnswer) -> Vec<SnapshotParts> {
-    let whole = |snapshot| SnapshotParts { snapshot, lacking: Partitions::default() };
-    match answer {
-        SnapshotAnswer::Parts(parts) => parts,
-        SnapshotAnswer::Stored(stored) => stored.into_iter().map(whole).collect(),
-        _ => Vec::new(),
     }
 }
 

@@ -3,6 +3,7 @@
 mod admin;
 mod cluster;
 mod feeds;
+mod later;
 mod reading;
 mod secret;
 mod typed;

@@ -83,6 +83,7 @@ pub struct BlockSeries {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Block {
     /// The symbols of the rows, in order.
+    #[serde(with = "zepto_core::packed")]
     pub series: Vec<BlockSeries>,
     /// The table.
     pub table: u16,

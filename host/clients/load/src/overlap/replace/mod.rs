@@ -40,9 +40,6 @@ use zepto_snapshot::read::Ticks;
 
 /// Time for one deletion, which syncs all disks twice.
 const DELETE_WITHIN: Duration = Duration::from_secs(60);
-/// The most inputs that replace together in a cluster of an earlier release. Its nodes keep the
-/// place of each input's producer for ten minutes, and a replacement must not run out half-way.
-const OLD_INPUTS_MAX: usize = PRODUCERS_PER_SHARD_MAX / 2;
 
 /// The inputs of one command. They replace together, so that none deletes the ticks of another.
 ///
@@ -163,18 +160,6 @@ impl Planner {
     }
 }
 
-/// Fails if the cluster is too old for a replacement with so many inputs.
-fn check_input_count(cluster: Blocking<'_>, inputs: usize) -> Result<(), ClientError> {
-    let version = || cluster.client.allow_time_for(Version::CHECKS);
-    if inputs > OLD_INPUTS_MAX && cluster.persist(version)? < Version::CHECKS {
-        return Err(ClientError::Unsupported(format!(
-            "at most {OLD_INPUTS_MAX} files replace together until all nodes are upgraded; feed a \
-             part of them at a time"
-        )));
-    }
-    Ok(())
-}
-
 impl Replacement {
     /// Takes the cut, reads all inputs, and decides what they replace. It changes nothing. Call it
     /// before the first tick.
@@ -191,7 +176,6 @@ impl Replacement {
         Choices { options, table, replaced_times, .. }: &Choices,
     ) -> Result<Self, StartError> {
         let inputs = Vec::from_iter(inputs);
-        check_input_count(cluster, inputs.len())?;
         let cut = Self::begin(cluster)?;
         let mut planner = Planner { stated: replaced_times.clone(), ..Planner::default() };
         for Input { name, rows, .. } in inputs {
@@ -240,7 +224,6 @@ impl Replacement {
 
     fn begin(cluster: Blocking<'_>) -> Result<Cut, ClientError> {
         cluster.wait(cluster.client.check_role(Role::Operator))?;
-        cluster.wait(cluster.client.check_corrections())?;
         cluster.persist(|| cluster.client.cut())
     }
 

@@ -12,7 +12,7 @@ impl Log {
         let copy = OfferedCopy { partition: P, base_epoch, end: 10, settled: 3 };
         let offer = Offer::new((1..=incarnation.0).map(record).collect(), [copy]);
         let holed = vec![HoledCopy { partition: P, ticks: 4, settled: 10 }];
-        let step = JournalStep::offering(node, incarnation, offer, holed, self.0.version);
+        let step = JournalStep::offering(node, incarnation, offer, holed);
         self.ok(Command::Journal(Box::new(step)));
         self.activate(node);
     }
@@ -70,12 +70,4 @@ fn copy_with_holes_goes_on_alone_only_by_recover() {
     log.ok(Command::Recover { partitions: 1 });
     log.report(Some((3, 4)));
     assert_eq!((log.leader(), log.mender(), log.is_shortened()), (Some(A), None, true));
-}
-
-#[test]
-fn earlier_cluster_version_takes_holes_for_damage() {
-    let mut log = Log::after_deaths();
-    log.0.version = Version::WRITERS;
-    [A, B].into_iter().for_each(|node| log.restart_holed(node));
-    assert_eq!((log.mender(), log.is_shortened()), (None, true));
 }

@@ -1,4 +1,4 @@
-//! Examples of the first messages, and those about members, jobs, plugins and roles.
+//! Examples of the messages about queries, members, jobs, plugins and roles.
 
 use super::{INCARNATION, NODE, PARTITION, POSITION};
 use zepto_cluster::topology::deploys::{Module, Stage};
@@ -9,9 +9,9 @@ use zepto_core::version::Version;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_protocol::message::{
     Answer, AnswerBody, DeployAnswer, DeployNode, DeployReport, DeployRequest, FoundingState,
-    JobReport, JobsReport, JoinRequest, LaneOffer, LanePurpose, LaneRequest, ListedPlugin,
+    JobReport, JobsReport, JoinRequest, LanePurpose, LaneRequest, ListedPlugin,
     ModulePart, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation, Outlook, PartialResult,
-    PartitionLoad, PluginList, PluginRequest, PluginStatus, Query, QueryKind, Request, Response,
+    PartitionLoad, PlacementRequest, PluginList, PluginRequest, PluginStatus, Query, QueryKind, Request, Response,
     SenderReport, SeriesQuery, SubQuery, SymbolLoad, Waiting,
 };
 use zepto_store::query::{KindSet, TimeRange};
@@ -31,7 +31,7 @@ pub fn requests() -> Vec<Request> {
     vec![
         Request::Ping,
         Request::Status,
-        Request::Placement { after: 47, wait_ms: 30_000 },
+        Request::Placement(PlacementRequest { after: 47, wait_ms: 30_000, forks: 2 }),
         Request::Intern { names: vec!["A".into(), "ä".into()] },
         Request::Query(Query { ask: QueryKind::Summary, partial: true }),
         Request::Query(Query {
@@ -42,7 +42,7 @@ pub fn requests() -> Vec<Request> {
             ask: series(SeriesQuery::Since { life: Some(Epoch(9)), from: 7, limit: 10 }),
             partial: false,
         }),
-        Request::SubQuery(SubQuery::Summary { ownership: 1 << 40 }),
+        Request::SubQuery(SubQuery::Summary { ownership: 1 << 40, is_partial: false }),
         Request::SubQuery(SubQuery::Series {
             table: 1,
             symbol: 5,
@@ -60,6 +60,7 @@ pub fn requests() -> Vec<Request> {
             zone: "z".into(),
             cluster: Some(1 << 100),
             voter: 77,
+knows: Version(27),
         }),
         Request::Leader,
         Request::Consensus(vec![1, 2, 3]),
@@ -70,7 +71,7 @@ pub fn requests() -> Vec<Request> {
         Request::Bootstrap { name: "a".into(), claims: true },
         Request::Plugin(PluginRequest::Reload { name: "k8s".into(), path: "k8s.wasm".into() }),
         Request::Plugin(PluginRequest::Confirm),
-        Request::OfferLane(LaneOffer { lane: lane(replica), nonce: 1 << 90, address: vec![9; 3] }),
+        Request::OpenLane(lane(replica)),
     ]
 }
 
@@ -109,7 +110,6 @@ pub fn responses() -> Vec<Response> {
         Response::Operated { index: 47 },
         Response::FoundingState(FoundingState::Promised { to: "b".into() }),
         Response::Plugin("done".into()),
-        Response::OfferLane { address: vec![9; 3] },
     ]
 }
 
@@ -166,8 +166,7 @@ fn report() -> JobsReport {
     }
 }
 
-/// Messages since versions 2 and 3.
-pub fn newer() -> (Vec<Request>, Vec<Response>) {
+pub fn of_feeds() -> (Vec<Request>, Vec<Response>) {
     let requests = vec![
         Request::Version,
         Request::FeedPositions,
@@ -188,7 +187,6 @@ pub fn newer() -> (Vec<Request>, Vec<Response>) {
     (requests, responses)
 }
 
-/// Messages since version 4.
 pub fn of_jobs() -> (Vec<Request>, Vec<Response>) {
     let requests = vec![
         Request::Jobs { history: true },
@@ -285,7 +283,7 @@ pub fn of_roles() -> (Vec<Request>, Vec<Response>) {
     use zepto_protocol::message::{Restriction, Role, Whoami};
     let restriction = Restriction { symbols: Some(vec!["a".into()]), tables: Some(vec![2]) };
     let times = TimeRange { from_ns: 1, to_ns: 2 };
-    let question = Question { table: None, times, kinds: KindSet::NONE, wanted: Wanted::Last };
+    let question = Question { table: None, times, kinds: KindSet::NONE, wanted: Wanted::Last(Default::default()) };
     let step = Step { question, index: 3, parts: Vec::new(), cursor: None, rows_max: 4 };
     let step = Request::RestrictedStep(Box::new((restriction.clone(), step)));
     let name = "b".into();
@@ -308,7 +306,7 @@ pub fn of_activity() -> (Vec<Request>, Vec<Response>) {
 
 pub fn of_links() -> (Vec<Request>, Vec<Response>) {
     use zepto_cluster::links::{BrokenLink, Links, WaitingLane};
-    use zepto_protocol::message::{Expiring, Expiry, Notices};
+    use zepto_protocol::message::{AccessFiles, Expiring, Expiry, Notices};
     let links = Links {
         working: vec![NodeId(1)],
         broken: vec![BrokenLink { to: NodeId(2), incarnation: Incarnation(3), why: "a".into() }],
@@ -316,7 +314,15 @@ pub fn of_links() -> (Vec<Request>, Vec<Response>) {
     };
     let kinds = [Expiring::NodeCertificate, Expiring::ClientCertificate, Expiring::Identity];
     let expiries = kinds.map(|kind| Expiry { at_s: 1, kind, name: "b".into() }).into();
-    let notices = Notices { expiries, forked_logs: vec!["c".into()] };
+    let notices = Box::new(Notices {
+        node: "a".into(),
+        expiries,
+        forked_logs: vec!["c".into()],
+        waiting_producers: 300,
+        links: links.clone(),
+        plugins: vec![PluginStatus::default()],
+        access: Some(AccessFiles { digest: Some("d".into()), problems: vec!["e".into()] }),
+    });
     (
         vec![Request::Links, Request::Notices],
         vec![Response::Links(links), Response::Notices(notices)],

@@ -1,6 +1,6 @@
 //! Examples of the messages about snapshots, journals, history and disks.
 
-use super::{INCARNATION, NODE, PARTITION, POSITION};
+use super::{INCARNATION, NODE, PARTITION};
 use zepto_cluster::controllers::part::{PartReport, PartStage};
 use zepto_cluster::recovery::Forecast;
 use zepto_cluster::recovery::disks::{DiskReport, DiskState};
@@ -14,7 +14,7 @@ use zepto_protocol::message::{
     CutRequest, DeleteRequest, Deleted, Emptied, HistoryAnswer, HistoryRequest, HistoryStatus,
     JournalCounters, JournalState, JournalStatus, Keep, KnownDeletions, LanePurpose, LaneRequest,
     OldTicks, Operation, PartitionCut, RecoveryReport, Request, Response, RestoreReport,
-    SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest, StoredSnapshot,
+    SnapshotAnswer, SnapshotList, SnapshotParts, SnapshotReport, SnapshotRequest, StoredSnapshot,
 };
 use zepto_store::query::TimeRange;
 
@@ -31,8 +31,6 @@ pub fn of_snapshots() -> (Vec<Request>, Vec<Response>) {
         SnapshotRequest::Write { id, cut: 301, partitions: partitions.clone() },
         SnapshotRequest::Files { id },
         SnapshotRequest::Seal { id, round: 1 << 60, manifest: vec![9; 3] },
-        SnapshotRequest::Stored,
-        SnapshotRequest::Offers,
         SnapshotRequest::MayRestore {
             name: name.clone(),
             path: "/d".into(),
@@ -66,17 +64,6 @@ pub fn of_snapshots() -> (Vec<Request>, Vec<Response>) {
         path: "/d/n".into(),
         is_stop: true,
     };
-    let offer = Offer {
-        node: NODE,
-        snapshot: name.clone(),
-        cluster: 1 << 100,
-        index: 300,
-        cut_ms: 301,
-        stop: Some(vec![(PARTITION, 302)]),
-        partitions,
-        of: 4096,
-        feeds: vec![POSITION],
-    };
     let snapshot = SnapshotReport {
         id: Some(300),
         name: name.clone(),
@@ -108,9 +95,8 @@ pub fn of_snapshots() -> (Vec<Request>, Vec<Response>) {
         SnapshotAnswer::Part(Some(part)),
         SnapshotAnswer::Ends { ends: vec![(PARTITION, 300)], is_long: true },
         SnapshotAnswer::Files { part: vec![9; 3], ticks: vec![(PARTITION, 300)] },
-        SnapshotAnswer::Stored(vec![stored]),
+        SnapshotAnswer::Parts(vec![SnapshotParts { snapshot: stored, lacking: partitions }]),
         SnapshotAnswer::MayRestore,
-        SnapshotAnswer::Offers(vec![offer]),
         SnapshotAnswer::Deleted(true),
     ];
     let requests = requests.chain(operations.map(Request::Operate)).collect();
@@ -127,10 +113,9 @@ pub fn of_returns() -> (Vec<Request>, Vec<Response>) {
         cluster: 9,
         index: 300,
         cut_ms: 301,
-        stop: None,
+        stop: Some(vec![(PARTITION, 302)]),
         partitions: partitions.clone(),
         of: 8,
-        feeds: Vec::new(),
     };
     let writer = Writer { node: NodeId(7), incarnation: Incarnation(2), generation: 4 };
     let absence = Some("w".into());
@@ -299,7 +284,7 @@ pub fn of_fetches() -> (Vec<Request>, Vec<Response>) {
         purposes
             .map(|purpose| Request::Fetch(Fetch { partition: PARTITION, from: 2, purpose }))
             .into(),
-        [Ok(page), Err(NoPage::Later), Err(NoPage::End)].map(Response::Fetched).into(),
+        [Ok(page), Err(NoPage::Later), Err(NoPage::End)].map(|page| Response::Fetched { page, holes: Vec::new() }).into(),
     )
 }
 
@@ -319,7 +304,7 @@ pub fn of_space() -> (Vec<Request>, Vec<Response>) {
         vec![Request::History(HistoryRequest::Space)],
         vec![
             Response::History(HistoryAnswer::Space(space)),
-            Response::FetchedWithHoles(Box::new(page), vec![hole]),
+            Response::Fetched { page: Ok(page), holes: vec![hole] },
         ],
     )
 }

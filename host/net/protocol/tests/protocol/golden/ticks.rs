@@ -15,6 +15,10 @@ use zepto_store::reading::{
 use zepto_store::subscription;
 use zepto_store::subscription::{Interest, ShardRequest};
 
+fn step_answer(page: Page) -> ReadAnswer {
+    ReadAnswer::Step(Ok(Box::new(page)))
+}
+
 pub fn of_scans() -> (Vec<Request>, Vec<Response>) {
     let times = TimeRange { from_ns: 300, to_ns: 301 };
     let kinds = KindSet::TRADES;
@@ -49,9 +53,9 @@ pub fn of_scans() -> (Vec<Request>, Vec<Response>) {
         is_shared: true,
         terms,
     };
-    let wanted = [Wanted::Ticks(ColumnSet::PRICE), Wanted::Last, Wanted::Summaries, Wanted::Count];
+    let wanted = [Wanted::Ticks(ColumnSet::PRICE), Wanted::Last(Default::default()), Wanted::Summaries(Default::default()), Wanted::Count];
     let requests = wanted.map(step).into_iter().chain([
-        ReadRequest::Ends([PARTITION].into_iter().collect()),
+        ReadRequest::Ends { partitions: [PARTITION].into_iter().collect(), is_partial: false },
         ReadRequest::Subscribe(subscribe),
         ReadRequest::Find(vec!["A".into()]),
         ReadRequest::List { prefix: "A".into(), from: 300, issued: Some(301) },
@@ -106,7 +110,7 @@ pub fn of_chunks() -> (Vec<Request>, Vec<Response>) {
     let wanted = Wanted::Chunks(ColumnSet::PRICE);
     let question = Question { table: None, times, kinds: KindSet::TRADES, wanted };
     let step = Step { question, index: 3, parts: Vec::new(), cursor: None, rows_max: 4 };
-    let answer = ReadAnswer::Chunks(Box::default(), vec![StoredChunk { after: 5, bytes: vec![6] }]);
+    let answer = step_answer(Page { chunks: vec![StoredChunk { after: 5, bytes: vec![6] }], ..Page::default() });
     (vec![Request::Read(ReadRequest::Step(step))], vec![Response::Read(answer)])
 }
 
@@ -122,8 +126,8 @@ pub fn of_corrections() -> (Vec<Request>, Vec<Response>) {
         vec![
             Request::DeleteBelow(Box::new(deletion.clone())),
             Request::DeletionsAfter { after: 3, applied: 4 },
-            Request::SubQuery(SubQuery::PartialSummary { ownership: 8 }),
-            Request::Read(ReadRequest::PartialEnds([PARTITION].into_iter().collect())),
+            Request::SubQuery(SubQuery::Summary { ownership: 8, is_partial: true }),
+            Request::Read(ReadRequest::Ends { partitions: [PARTITION].into_iter().collect(), is_partial: true }),
         ],
         vec![Response::DeletionsAfter(vec![(4, deletion)])],
     )
@@ -131,13 +135,12 @@ pub fn of_corrections() -> (Vec<Request>, Vec<Response>) {
 
 pub fn of_checks() -> (Vec<Request>, Vec<Response>) {
     use zepto_cluster::recovery::fork::Fork;
-    use zepto_protocol::message::{Forks, NewsRequest};
+    use zepto_protocol::message::Forks;
     let parts = SnapshotAnswer::Parts(vec![zepto_protocol::message::SnapshotParts::default()]);
     (
         vec![
             Request::ProducerNumbers(ProducerId(9)),
             Request::Snapshot(SnapshotRequest::Parts),
-            Request::News(NewsRequest { after: 300, wait_ms: 301, forks: 2 }),
         ],
         vec![
             Response::ProducerNumbers([(PARTITION, 6)].into()),
@@ -160,9 +163,8 @@ pub fn of_sessions() -> (Vec<Request>, Vec<Response>) {
             Request::Writer(7, take),
             Request::Writer(7, WriterStep::HandOver { identity: "b".into() }),
             Request::ProducerNames,
-            Request::WaitingProducers,
         ],
-        vec![Response::ProducerNames(vec![named]), Response::WaitingProducers(300)],
+        vec![Response::ProducerNames(vec![named])],
     )
 }
 
@@ -184,9 +186,9 @@ pub fn of_counting() -> (Vec<Request>, Vec<Response>) {
     };
     let bars = Figure::Bars { interval_ns: 60, limit: 10 };
     let queries = [Figure::Summary, Figure::Aggregate, Figure::Last, bars].map(query);
-    let last = Wanted::CountedLast(counting(TradeRule::Eligible));
+    let last = Wanted::Last(counting(TradeRule::Eligible));
     let steps =
-        [last, Wanted::CountedSummaries(counting(TradeRule::All)), Wanted::PresentSummaries]
+        [last, Wanted::Summaries(counting(TradeRule::All)), Wanted::PresentSummaries]
             .map(step);
     (queries.into_iter().chain(steps).collect(), Vec::new())
 }
@@ -206,7 +208,7 @@ pub fn of_many_bars() -> (Vec<Request>, Vec<Response>) {
     let bars = [one, two].map(|aggregate| Bar { start_ns: 6, aggregate }).into();
     let bars = PackedBars::of(&Bars { bars, next_start_ns: Some(7) });
     let bars = SeriesBars { symbol: 5, bars };
-    let answer = ReadAnswer::Bars(Box::default(), vec![bars]);
+    let answer = step_answer(Page { bars: vec![bars], ..Page::default() });
     (vec![Request::Read(ReadRequest::Step(step))], vec![Response::Read(answer)])
 }
 
@@ -227,7 +229,7 @@ pub fn of_bundles() -> (Vec<Request>, Vec<Response>) {
     });
     let asked = Bundle { table: 1, symbol: "a".into(), with_gaps: true, reads };
     let image = Some(BookImage { to_ns: 300, bytes: vec![1, 2] });
-    let image = ReadAnswer::Book(Box::default(), BookStart { kind: 2, first_ns: 7, image });
+    let image = step_answer(Page { book: Some(BookStart { kind: 2, first_ns: 7, image }), ..Page::default() });
     let end = End { partition: PARTITION, life: Epoch(3), sequence: 301 };
     let notes = Some(BookNotes::default());
     let series = SeriesAtCut { symbol: 5, index: 302, end, pages: vec![image], notes };

@@ -1,11 +1,16 @@
-//! Tests of snapshots: what is written is read back, and what is damaged is refused.
+//! Tests of snapshots: what is written is read back, and what is damaged is refused. `encode` and
+//! `split` are those of earlier releases here, and today's are called by their paths.
+
+mod earlier;
 
 use super::*;
 use crate::entry;
 use crate::testing::{activate, bootstrap, feed_position, intern};
+use earlier::{encode, split};
 use proptest::prelude::*;
 use zepto_cluster::recovery::RecoveryStep;
 use zepto_cluster::recovery::disks::{DiskReport, DiskState};
+use zepto_cluster::replay::EarlierVersions;
 use zepto_cluster::topology::deletions::{Deletion, Selector};
 use zepto_cluster::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_cluster::topology::history::{HistoryStep, Keep};
@@ -316,6 +321,8 @@ fn decoding_returns_encoded_topology() {
     for (format, topology) in topologies {
         let bytes = encode(&topology).unwrap();
         assert_eq!(bytes[0], format);
+        let today = super::encode(&topology).unwrap();
+        assert_eq!((today[0], encode(&decode(&today).unwrap())), (FORMAT, Ok(bytes.clone())));
         let back = decode(&bytes).unwrap();
         assert_eq!(back.version, topology.version);
         assert_eq!(back.placement, topology.placement);
@@ -355,12 +362,21 @@ fn bytes_of_every_format_are_stable() {
     assert_eq!(bytes, format!("0217711ad816e5485b03{placement}{feeds}0201780441422043"));
 }
 
+/// The other tests fix the bytes of the parts.
+#[test]
+fn format_has_the_parts_of_the_last_release_in_their_order() {
+    for topology in [with_journal(), with_plugins(), with_recovery()] {
+        let topology = after(topology, [Command::Upgrade { version: Version::NEWEST }]);
+        assert_eq!(super::encode(&topology).unwrap()[1..], encode(&topology).unwrap()[1..]);
+    }
+}
+
 #[test]
 fn joined_snapshot_is_whole() {
     let mut symbols = Symbols::default();
     let mut intern = |count: u32| {
         for number in symbols.len()..count {
-            symbols.intern(&format!("N {number}"), Version::NEWEST).unwrap();
+            symbols.intern(&format!("N {number}")).unwrap();
         }
         Topology { symbols: symbols.clone(), version: Version::NEWEST, ..topology() }
     };
@@ -375,6 +391,8 @@ fn joined_snapshot_is_whole() {
         let Split { bytes: stored, names } = split(topology).unwrap();
         assert_eq!(names, topology.symbols.len());
         assert!(join(&stored, block).unwrap() == encode(topology).unwrap(), "{names} names");
+        let stored = super::split(topology).unwrap().bytes;
+        assert!(join(&stored, block).unwrap() == super::encode(topology).unwrap(), "{names} names");
     }
     let stored = split(&topologies[6]).unwrap().bytes;
     let short = |number| Ok::<_, SnapshotError>((BLOCK_NAMES - 1, block(number)?.1));
@@ -423,7 +441,7 @@ proptest! {
         byte in any::<u8>(),
         cut in any::<prop::sample::Index>(),
     ) {
-        let mut bytes = encode(&topology()).unwrap();
+        let mut bytes = super::encode(&topology()).unwrap();
         let at = HEAD + at.index(bytes.len() - HEAD);
         bytes[at] = byte;
         bytes.truncate(HEAD + cut.index(bytes.len() - HEAD).max(at + 1 - HEAD));

@@ -8,9 +8,10 @@ use core::sync::atomic::{AtomicBool, Ordering};
 use core::time::Duration;
 use std::sync::Arc;
 use tokio::time::{sleep, timeout};
+use zepto_core::version::Version;
 
 const STORM: Faults = Faults { lost: 30, duplicated: 30, delay_ms: 20 };
-const SMALL: Compaction = Compaction { every: 60, keep: 5 };
+const SMALL: Compaction = Compaction { every: 60, keep: 5, from: Version::FIRST };
 
 fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)

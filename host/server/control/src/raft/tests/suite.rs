@@ -108,7 +108,7 @@ async fn snapshot_keeps_names_in_file() {
     let mut topology = Topology { version: Version::NEWEST, ..Topology::empty() };
     for (index, count) in [(7, 70_000), (8, 70_000), (9, 140_000)] {
         for number in topology.symbols.len()..count {
-            topology.symbols.intern(&format!("N {number}"), Version::NEWEST).unwrap();
+            topology.symbols.intern(&format!("N {number}")).unwrap();
         }
         topology.placement.index = index;
         let last_log_id = Some(log_id(1, index));

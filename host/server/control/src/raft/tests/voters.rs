@@ -9,6 +9,7 @@ use core::sync::atomic::Ordering;
 use core::time::Duration;
 use std::collections::BTreeSet;
 use tokio::time::{sleep, timeout};
+use zepto_core::version::Version;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -216,7 +217,7 @@ async fn learner_can_replace_voter() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn peer_far_behind_gets_snapshot() {
-    let compaction = Compaction { every: 100, keep: 10 };
+    let compaction = Compaction { every: 100, keep: 10, from: Version::FIRST };
     let mut fleet = Fleet::with(&NAMES, compaction).await;
     fleet.commit("a", bootstrap()).await;
     fleet.commit("a", join("a", 1)).await;
@@ -247,7 +248,7 @@ async fn peer_far_behind_gets_snapshot() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_snapshot_is_resumed() {
-    let compaction = Compaction { every: 10, keep: 0 };
+    let compaction = Compaction { every: 10, keep: 0, from: Version::FIRST };
     let mut fleet = Fleet::with(&["a"], compaction).await;
     fleet.commit("a", bootstrap()).await;
     for batch in 0..50 {

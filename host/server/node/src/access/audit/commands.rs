@@ -35,7 +35,6 @@ impl Begun<'_> {
                 line["ticks"] = json!(Some(ticks).filter(|ticks| *ticks != UNCOUNTED));
                 ("done", "index", Value::Null)
             }
-            Ok(Ok(Response::Version { .. })) => ("refused", "why", json!("the cluster is too old")),
             Ok(_) => ("done", "index", Value::Null),
             Err(HandlerError::Refused(_, why)) => ("refused", "why", json!(why)),
             Err(HandlerError::Unknown(why)) => ("unknown", "why", json!(why)),

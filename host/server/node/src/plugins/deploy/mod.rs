@@ -19,7 +19,6 @@ use zepto_cluster::topology::deploys::{DeployChange, DeployStep, Deploys, Module
 use zepto_control::{Command, ControlLog, State};
 use zepto_core::Refusal;
 use zepto_core::lock::Lock;
-use zepto_core::version::Version;
 use zepto_plugin::config::PluginConfig;
 use zepto_plugin::file::Sha256;
 use zepto_plugin::plugins::{Deployed, Plugins};
@@ -172,10 +171,6 @@ impl Deployer {
             DeployRequest::Begin { plugin, module, asked_by } => {
                 let log = &joined?.log;
                 catch_up(log, left(until)).await?;
-                let cluster = log.state().version();
-                if !cluster.keeps_plugins() {
-                    return Ok(Response::Version { cluster, program: Version::NEWEST });
-                }
                 let what = DeployChange::Begin { module, asked_by };
                 let step = Box::new(DeployStep { plugin: plugin.clone(), what });
                 let index = committed(log.propose(Command::Deploy(step), left(until)).await)?;

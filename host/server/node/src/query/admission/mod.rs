@@ -214,7 +214,7 @@ impl Queries {
         deadline: Instant,
     ) -> Result<Vec<u8>, HandlerError> {
         let owner = Arc::clone(&self.owner);
-        let is_short = asked.step.question.wanted == Wanted::Last;
+        let is_short = asked.step.question.wanted == Wanted::Last(Default::default());
         let page = move || owner.page(&asked.restriction, &asked.step, deadline);
         if is_short {
             let _permit = self.newest.enter(halfway(deadline)).await?;
@@ -238,7 +238,7 @@ impl Queries {
         deadline: Instant,
     ) -> Result<PartialResult, HandlerError> {
         match part {
-            SubQuery::Summary { ownership } => {
+            SubQuery::Summary { ownership, is_partial: false } => {
                 self.confirm_blank(deadline).await?;
                 let owner = Arc::clone(&self.owner);
                 let read = async move || {
@@ -247,7 +247,7 @@ impl Queries {
                 };
                 self.parts.answer(ownership, read).await
             }
-            SubQuery::PartialSummary { ownership } => {
+            SubQuery::Summary { ownership, is_partial: true } => {
                 self.confirm_blank(deadline).await?;
                 let owner = Arc::clone(&self.owner);
                 let view = owner.confirmed_view(&self.coordinator.log, deadline).await?;

@@ -70,14 +70,14 @@ impl<'a> Series<'a> {
         kinds: KindSet,
         to_ns: u64,
     ) -> Result<Option<Tick>, Unread> {
-        let wanted = Wanted::last(Counting { venue, ..Counting::default() });
+        let wanted = Wanted::Last(Counting { venue, ..Counting::default() });
         let page = self.page(TimeRange { from_ns: 0, to_ns }, kinds, wanted, None)?;
         Ok(page.block.ticks().next().map(|(_, tick)| tick))
     }
 
     /// The number of ticks that images count.
     pub fn count(&self, times: TimeRange) -> Result<u64, Unread> {
-        let page = self.page(times, COUNTED, Wanted::Summaries, None)?;
+        let page = self.page(times, COUNTED, Wanted::Summaries(Counting::default()), None)?;
         Ok(page.summaries.iter().map(|(.., it)| it.ticks - it.trades.count).sum())
     }
 

@@ -295,7 +295,8 @@ impl Turn<'_> {
         cursor: Option<Cursor>,
     ) -> Result<(Vec<Wish>, Option<Cursor>), Failure> {
         let (times, kinds) = (TimeRange::ALL, KindSet::ALL);
-        let question = Question { table: None, times, kinds, wanted: Wanted::Summaries };
+        let question =
+            Question { table: None, times, kinds, wanted: Wanted::Summaries(Default::default()) };
         let parts = vec![Part { end: cut.end, symbols: None }];
         let step =
             Step { question, index: cut.index, parts, cursor, rows_max: SCAN_SYMBOLS_MAX as u32 };

@@ -101,13 +101,12 @@ impl Attempt<'_> {
         (manifest.index >= deletions.forgotten).then(|| later.collect())
     }
 
-    /// Sends the ticks while `is_wanted`, and returns their number. With a producer id, it sends
-    /// them all, and owners leave out those that they have. Without one, it continues where the
-    /// control log says, as in a cluster of an older version.
+    /// Sends the ticks while `is_wanted`, and returns their number. It sends them all under a
+    /// producer id, and owners leave out those that they have.
     pub async fn send(
         &self,
         checked: &Checked,
-        producer: Option<ProducerId>,
+        producer: ProducerId,
         is_wanted: impl Fn() -> bool,
     ) -> Result<u64, Obstacle> {
         let snapshots = self.snapshots;
@@ -119,7 +118,7 @@ impl Attempt<'_> {
         let client = Client::connect(options, CONNECT_WITHIN).await.map_err(|e| cluster(&e))?;
         match name_tables(&client.within(NAME_WITHIN), &checked.manifest).await {
             Ok(()) => {}
-            Err(NamingError::Cluster(error)) if state.version().names_tables() => {
+            Err(NamingError::Cluster(error)) => {
                 return Err(cluster(&error));
             }
             // Nobody is there to choose, and the ticks matter more than their names.
@@ -128,20 +127,11 @@ impl Attempt<'_> {
         let restore =
             Restore::new(&checked.manifest, checked.sources.clone(), Selection::default());
         let restore = restore.without(self.deleted_since(&checked.manifest).unwrap_or_default());
-        let from = match producer {
-            Some(_) => None,
-            None => {
-                let kept = client.feed_positions(CONNECT_WITHIN).await;
-                restore.earlier(&kept.map_err(|e| cluster(&e))?)
-            }
-        };
         let gauges = Arc::new(Gauges::default());
         *snapshots.sending.locked() = Some(Arc::clone(&gauges));
         let inside = Arc::clone(&gauges);
-        let mut sending = tokio::task::spawn_blocking(move || match producer {
-            Some(producer) => restore.run_as(&client, producer, &inside),
-            None => restore.run(&client, from, &inside),
-        });
+        let mut sending =
+            tokio::task::spawn_blocking(move || restore.run_as(&client, producer, &inside));
         let sent = loop {
             let index = state.index();
             if !is_wanted() || snapshots.is_stopping.load(Ordering::Acquire) {

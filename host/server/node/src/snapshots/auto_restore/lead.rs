@@ -1,7 +1,6 @@
 //! Asks the nodes what their folders have, and proposes what the controller decides, while this
 //! node leads the log.
 
-use super::compat::of_older_program;
 use super::{CHECK_EVERY, members_key, propose_step};
 use crate::log::wait;
 use crate::snapshots::Snapshots;
@@ -22,22 +21,20 @@ use zepto_protocol::message::{SnapshotAnswer, SnapshotRequest};
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
 /// What the task remembers between steps, to decide when to ask the nodes again.
-pub(super) struct Lead {
+struct Lead {
     /// See [`members_key`].
     members_key: u64,
-    pub members_changed: Instant,
-    /// When the nodes were last asked, unless members or version have changed since.
-    pub asked: Option<Instant>,
+    members_changed: Instant,
+    /// When the nodes were last asked, unless members have changed since.
+    asked: Option<Instant>,
 }
 
 /// Runs until the node ends.
 pub(crate) async fn run(snapshots: Arc<Snapshots>) {
     let state = snapshots.log.state();
     let mut lead = Lead { members_key: 0, members_changed: Instant::now(), asked: None };
-    let mut last_version = state.version();
     loop {
         let index = state.index();
-        let version = state.version();
         let view = state.view();
         let placement = view.placement();
         if members_key(placement) != lead.members_key {
@@ -47,28 +44,19 @@ pub(crate) async fn run(snapshots: Arc<Snapshots>) {
                 asked: None,
             };
         }
-        if core::mem::replace(&mut last_version, version) != version {
-            lead.asked = None;
-        }
-        match state.snapshots() {
-            Some(known) if !version.keeps_returns() => {
-                lead.step_before_returns(&snapshots, placement, &known).await;
-            }
-            Some(known) if snapshots.log.is_leader() => {
-                lead.step(&snapshots, placement, &known).await;
-            }
-            _ => {}
+        if snapshots.log.is_leader() {
+            lead.step(&snapshots, placement, &state.snapshots()).await;
         }
         wait::for_change(state, index, CHECK_EVERY).await;
     }
 }
 
 impl Lead {
-    pub fn is_stale(&self, after: Duration) -> bool {
+    fn is_stale(&self, after: Duration) -> bool {
         self.asked.is_none_or(|asked| asked.elapsed() >= after)
     }
 
-    pub fn input<'a>(
+    fn input<'a>(
         &self,
         snapshots: &Snapshots,
         placement: &'a Placement,
@@ -96,7 +84,7 @@ impl Lead {
             return;
         }
         self.asked = Some(Instant::now());
-        let (folders, _) = folders(snapshots, placement, true).await;
+        let folders = folders(snapshots, placement).await;
         if let Some(step) = next(&self.input(snapshots, placement, known, &folders))
             && !propose_step(snapshots, step).await
         {
@@ -112,38 +100,25 @@ fn is_new(snapshots: &Snapshots, known: &Known) -> bool {
         && known.restores.iter().next().is_none()
 }
 
-/// What the members that answer have in their folders, and whether any runs an older program.
-pub(super) async fn folders(
-    snapshots: &Snapshots,
-    placement: &Placement,
-    has_returns: bool,
-) -> (BTreeMap<NodeId, Folder>, bool) {
-    let folder = async |member: &Member| {
-        let ask = |request| snapshots.ask(member, request, ANSWER_WITHIN);
-        let answer = match ask(SnapshotRequest::Folder).await {
-            Err(_) if !has_returns => ask(SnapshotRequest::Offers).await,
-            answer => answer,
-        };
-        match answer {
-            Ok(SnapshotAnswer::Folder(folder)) => Some(((member.id, folder), false)),
-            Ok(SnapshotAnswer::Offers(offers)) => {
-                Some(((member.id, of_older_program(offers)), true))
-            }
-            Ok(_) => None,
-            Err(error) => {
-                tracing::debug!(
-                    node = member.name,
-                    error = error.to_string(),
-                    "a node did not tell what it has saved"
-                );
-                None
-            }
+/// What the members that answer have in their folders.
+async fn folders(snapshots: &Snapshots, placement: &Placement) -> BTreeMap<NodeId, Folder> {
+    let folder = async |member: &Member| match snapshots
+        .ask(member, SnapshotRequest::Folder, ANSWER_WITHIN)
+        .await
+    {
+        Ok(SnapshotAnswer::Folder(folder)) => Some((member.id, folder)),
+        Ok(_) => None,
+        Err(error) => {
+            tracing::debug!(
+                node = member.name,
+                error = error.to_string(),
+                "a node did not tell what it has saved"
+            );
+            None
         }
     };
     // Skip suspects: partitions would have to wait until the request times out.
     let is_heard = |member: &&Member| member.takes_part() && !snapshots.opinions.suspects(member);
     let members = placement.members.iter().filter(is_heard);
-    let answers = join_all(members.map(folder)).await.into_iter().flatten();
-    let (folders, older): (_, Vec<bool>) = answers.unzip();
-    (folders, older.contains(&true))
+    join_all(members.map(folder)).await.into_iter().flatten().collect()
 }

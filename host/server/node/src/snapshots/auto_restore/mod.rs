@@ -5,21 +5,17 @@
 //! * [`lead`]: what the leader does.
 //! * [`send`]: when a node sends its parts, and what it tells the log.
 //! * [`attempt`]: one attempt to send a part.
-//! * [`compat`]: leading and sending in a cluster of an earlier release.
 
 mod attempt;
-mod compat;
 pub(super) mod lead;
 pub(super) mod send;
 
 use super::Snapshots;
 use super::leader::propose;
 use crate::service::refusal::refused;
-use compat::propose_restore;
 use core::time::Duration;
 use zepto_cluster::topology::Placement;
 use zepto_cluster::topology::auto_restores::AutoRestoreStep;
-use zepto_cluster::topology::restores::{RestoreEnd, RestoreStep};
 use zepto_control::{Command, ControlLog};
 use zepto_core::Refusal;
 use zepto_core::hash::mix;
@@ -54,19 +50,12 @@ impl Snapshots {
         let mut has_proposed = false;
         for _ in 0..CANCEL_ATTEMPTS {
             let view = state.view();
-            let known = state.snapshots().unwrap_or_default();
             let auto_restores = &view.placement().auto_restores;
-            let open = known.restores.iter().find_map(|restore| {
-                Some((restore.id, restore.parts.iter().find(|part| part.end.is_none())?.node))
-            });
             if auto_restores.is_running() {
                 let seen = auto_restores.changed;
                 let at_ms = self.env.wall_ms();
                 let cancelled_by = cancelled_by.to_owned();
                 propose_step(self, AutoRestoreStep::End { seen, at_ms, cancelled_by }).await;
-            } else if let Some((id, node)) = open {
-                let end = RestoreEnd::Failed(format!("{cancelled_by} has cancelled the return"));
-                propose_restore(self, RestoreStep::End { id, node, end }).await;
             } else if has_proposed {
                 return Ok(SnapshotAnswer::Cancelled { index: state.index() });
             } else {

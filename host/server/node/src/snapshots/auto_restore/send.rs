@@ -1,7 +1,6 @@
 //! Sends the parts that the log has given to this node, again and again until they have ended.
 
 use super::attempt::{Attempt, Obstacle};
-use super::compat::send_before_returns;
 use super::{CHECK_EVERY, members_key, propose_step};
 use crate::log::wait;
 use crate::snapshots::Snapshots;
@@ -34,7 +33,6 @@ pub(crate) async fn run(snapshots: Arc<Snapshots>) {
     while !snapshots.is_stopping.load(Ordering::Acquire) {
         let index = state.index();
         let view = state.view();
-        let known = state.snapshots().unwrap_or_default();
         let placement = view.placement();
         if core::mem::replace(&mut members, members_key(placement)) != members_key(placement) {
             full = 0;
@@ -53,9 +51,6 @@ pub(crate) async fn run(snapshots: Arc<Snapshots>) {
         });
         for part in placement.auto_restores.parts.iter().filter(is_own) {
             obstacles.extend(send_part(&snapshots, part, view.index(), full > 0).await.err());
-        }
-        for restore in known.restores.iter() {
-            obstacles.extend(send_before_returns(&snapshots, restore).await.err());
         }
         let pause = if obstacles.iter().any(|obstacle| matches!(obstacle, Obstacle::Memory)) {
             full += 1;
@@ -80,7 +75,7 @@ pub(crate) async fn run(snapshots: Arc<Snapshots>) {
 }
 
 /// What an obstacle makes the automatic restore wait for.
-pub(super) fn waits_for(snapshots: &Snapshots, obstacle: &Obstacle) -> Option<String> {
+fn waits_for(snapshots: &Snapshots, obstacle: &Obstacle) -> Option<String> {
     let node = &snapshots.name;
     match obstacle {
         Obstacle::Folder(why) => Some(for_folder(node, why)),
@@ -120,7 +115,7 @@ async fn send_part(
         if is_news {
             told = PartStage::Open(String::new());
         }
-        let ticks = attempt.send(&checked, Some(part.producer), is_wanted).await?;
+        let ticks = attempt.send(&checked, part.producer, is_wanted).await?;
         let feeds = checked.manifest.feeds;
         let numbers = checked.manifest.numbers;
         Ok(Outcome::Sent { ticks, feeds, numbers })

@@ -10,15 +10,18 @@ use crate::topology::restores::{RestoreEnd, Restores};
 use crate::topology::{Assignment, Placement, Refused, Topology};
 use std::sync::Arc;
 use zepto_abi::PartitionId;
+use zepto_core::version::Version;
 
 impl AutoRestores {
-    /// The state that follows from the restores of an older cluster version.
-    pub fn inherited(placement: &Placement, restores: &Restores) -> Self {
+    /// The state that follows from the restores of an older cluster version. If all nodes
+    /// `have_stopped`, a partition whose last restore did not finish awaits its ticks again.
+    fn inherited(placement: &Placement, restores: &Restores, have_stopped: bool) -> Self {
         let history = |(partition, assignment): (PartitionId, &Assignment)| {
             let base_epoch = assignment.base_epoch.0;
             let served = Served { index: base_epoch, by: None, holders: assignment.copies };
-            let is_open =
-                assignment.owner().is_some() && !restores.has_begun(partition, base_epoch);
+            let lacks_ticks = !restores.has_begun(partition, base_epoch)
+                || (have_stopped && restores.is_unfinished(partition));
+            let is_open = assignment.owner().is_some() && lacks_ticks;
             let awaited = is_open.then(|| {
                 let earlier = || restores.ends_of(partition);
                 let is_complete = |end| matches!(end, Some(&RestoreEnd::Complete(_)));
@@ -44,12 +47,14 @@ impl AutoRestores {
 
 impl Topology {
     /// Begins to keep the history of partitions. Restores that have lost what they had sent end.
-    pub(crate) fn inherit_returns(&mut self) -> Result<(), Refused> {
+    pub(crate) fn inherit_returns(&mut self, next: Version) -> Result<(), Refused> {
         let restores = &self.snapshots.restores;
-        if restores.is_sending(&self.placement) {
+        // Earlier releases rose while they ran. No node of theirs runs beside one of this release.
+        let have_stopped = next >= Version::SERVED;
+        if !have_stopped && restores.is_sending(&self.placement) {
             return Err(Refused::Invalid("ticks are returning from snapshots".into()));
         }
-        let mut auto_restores = AutoRestores::inherited(&self.placement, restores);
+        let mut auto_restores = AutoRestores::inherited(&self.placement, restores, have_stopped);
         // A cluster that was just founded has never had a tick.
         if self.symbols.count() == 0 {
             auto_restores.histories.iter_mut().for_each(|history| history.awaited = None);

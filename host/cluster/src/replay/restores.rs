@@ -1,53 +1,13 @@
-//! How ticks come back from snapshots in a cluster from before the version with automatic restores.
+//! The entries by which ticks came back from snapshots before
+//! [`RETURNS`](super::EarlierVersions::RETURNS).
 
-use crate::recovery::files::Saved;
-use crate::recovery::restore::{Inputs, next};
-use crate::topology::auto_restores::{AutoRestoreStep, AutoRestores, Awaited};
 use crate::topology::jobs::JobId;
-use crate::topology::restores::{Restore, RestoreEnd, RestorePart, RestoreStep, Restores};
-use crate::topology::{Event, Member, Placement, Refused, Topology};
+use crate::topology::restores::{Restore, RestoreEnd, RestorePart, RestoreStep};
+use crate::topology::{Event, Member, Refused, Topology};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_abi::{Epoch, PartitionId};
 use zepto_core::limits::JOB_TEXT_BYTES_MAX;
-use zepto_core::partitions::Partitions;
-
-/// What to propose in a cluster of a version without automatic restores, if anything. There, a
-/// partition gets one part at most, and the log does not tell what the leader waits for.
-pub fn next_before_returns(input: &Inputs<'_>, restores: &Restores) -> Option<RestoreStep> {
-    let placement = inherited(input.placement, restores);
-    let AutoRestoreStep::Assign { at_ms, sources, .. } =
-        next(&Inputs { placement: &placement, ..*input })?
-    else {
-        return None;
-    };
-    let oldest = sources.iter().min_by_key(|source| source.index)?;
-    let feeds = input.saved(oldest).map(|saved| saved.offer.feeds.clone()).unwrap_or_default();
-    let is_foreign = oldest.is_foreign;
-    let parts = sources.iter().map(RestorePart::of).collect();
-    Some(RestoreStep::Begin { at_ms, is_foreign, parts, feeds })
-}
-
-/// The partitions that will get a part in a cluster version without automatic restores. Its log
-/// does not tell, so each node finds out by itself.
-pub fn expected_before_returns(input: &Inputs<'_>, restores: &Restores) -> Partitions {
-    let placement = inherited(input.placement, restores);
-    let input = Inputs { placement: &placement, is_patient: false, ..*input };
-    let is_expected = |(partition, awaited): &(PartitionId, &Awaited)| {
-        let is_earlier = |saved: &Saved| {
-            saved.offer.cluster == placement.cluster && saved.offer.index < awaited.to
-        };
-        input.all_saved().any(is_earlier) && input.may_get_part(*partition, awaited)
-    };
-    placement.auto_restores.awaited().filter(is_expected).map(|(partition, _)| partition).collect()
-}
-
-fn inherited(placement: &Placement, restores: &Restores) -> Placement {
-    Placement {
-        auto_restores: Arc::new(AutoRestores::inherited(placement, restores)),
-        ..placement.clone()
-    }
-}
 
 impl Topology {
     pub(crate) fn restore(
