@@ -76,7 +76,7 @@ pub struct Replication {
     drop_again_after: Duration,
     switches_max: usize,
     pause: Duration,
-    /// Partitions that may change their owners; `None` if all may.
+    /// Partitions that may change their owners.
     compared: Compared,
     detours: Detours,
 }

@@ -37,14 +37,6 @@ where
         assert_eq!(decode(&bytes), Ok(message));
     }
 }
-{
-    for message in messages {
-        let bytes = encode(&message);
-        bytes.iter().for_each(|byte| write!(text, "{byte:02x}").expect("a string takes it"));
-        text.push('\n');
-        assert_eq!(decode(&bytes), Ok(message));
-    }
-}
 
 /// The examples, in the order of `golden.txt`.
 fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {

@@ -9,9 +9,9 @@ use zepto_core::version::Version;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_protocol::message::{
     Answer, AnswerBody, DeployAnswer, DeployNode, DeployReport, DeployRequest, FoundingState,
-    JobReport, JobsReport, JoinRequest, LanePurpose, LaneRequest, ListedPlugin,
-    ModulePart, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation, Outlook, PartialResult,
-    PartitionLoad, PlacementRequest, PluginList, PluginRequest, PluginStatus, Query, QueryKind, Request, Response,
+    JobReport, JobsReport, JoinRequest, LanePurpose, LaneRequest, ListedPlugin, ModulePart,
+    MoveReport, NamedMove, NamedPlan, NodeLoad, Operation, Outlook, PartialResult, PartitionLoad,
+    PlacementRequest, PluginList, PluginRequest, PluginStatus, Query, QueryKind, Request, Response,
     SenderReport, SeriesQuery, SubQuery, SymbolLoad, Waiting,
 };
 use zepto_store::query::{KindSet, TimeRange};
@@ -60,7 +60,7 @@ pub fn requests() -> Vec<Request> {
             zone: "z".into(),
             cluster: Some(1 << 100),
             voter: 77,
-knows: Version(27),
+            knows: Version(27),
         }),
         Request::Leader,
         Request::Consensus(vec![1, 2, 3]),
@@ -283,7 +283,12 @@ pub fn of_roles() -> (Vec<Request>, Vec<Response>) {
     use zepto_protocol::message::{Restriction, Role, Whoami};
     let restriction = Restriction { symbols: Some(vec!["a".into()]), tables: Some(vec![2]) };
     let times = TimeRange { from_ns: 1, to_ns: 2 };
-    let question = Question { table: None, times, kinds: KindSet::NONE, wanted: Wanted::Last(Default::default()) };
+    let question = Question {
+        table: None,
+        times,
+        kinds: KindSet::NONE,
+        wanted: Wanted::Last(Default::default()),
+    };
     let step = Step { question, index: 3, parts: Vec::new(), cursor: None, rows_max: 4 };
     let step = Request::RestrictedStep(Box::new((restriction.clone(), step)));
     let name = "b".into();

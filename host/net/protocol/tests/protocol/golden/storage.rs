@@ -284,7 +284,9 @@ pub fn of_fetches() -> (Vec<Request>, Vec<Response>) {
         purposes
             .map(|purpose| Request::Fetch(Fetch { partition: PARTITION, from: 2, purpose }))
             .into(),
-        [Ok(page), Err(NoPage::Later), Err(NoPage::End)].map(|page| Response::Fetched { page, holes: Vec::new() }).into(),
+        [Ok(page), Err(NoPage::Later), Err(NoPage::End)]
+            .map(|page| Response::Fetched { page, holes: Vec::new() })
+            .into(),
     )
 }
 

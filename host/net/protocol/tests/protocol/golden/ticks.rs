@@ -53,7 +53,12 @@ pub fn of_scans() -> (Vec<Request>, Vec<Response>) {
         is_shared: true,
         terms,
     };
-    let wanted = [Wanted::Ticks(ColumnSet::PRICE), Wanted::Last(Default::default()), Wanted::Summaries(Default::default()), Wanted::Count];
+    let wanted = [
+        Wanted::Ticks(ColumnSet::PRICE),
+        Wanted::Last(Default::default()),
+        Wanted::Summaries(Default::default()),
+        Wanted::Count,
+    ];
     let requests = wanted.map(step).into_iter().chain([
         ReadRequest::Ends { partitions: [PARTITION].into_iter().collect(), is_partial: false },
         ReadRequest::Subscribe(subscribe),
@@ -110,7 +115,10 @@ pub fn of_chunks() -> (Vec<Request>, Vec<Response>) {
     let wanted = Wanted::Chunks(ColumnSet::PRICE);
     let question = Question { table: None, times, kinds: KindSet::TRADES, wanted };
     let step = Step { question, index: 3, parts: Vec::new(), cursor: None, rows_max: 4 };
-    let answer = step_answer(Page { chunks: vec![StoredChunk { after: 5, bytes: vec![6] }], ..Page::default() });
+    let answer = step_answer(Page {
+        chunks: vec![StoredChunk { after: 5, bytes: vec![6] }],
+        ..Page::default()
+    });
     (vec![Request::Read(ReadRequest::Step(step))], vec![Response::Read(answer)])
 }
 
@@ -127,7 +135,10 @@ pub fn of_corrections() -> (Vec<Request>, Vec<Response>) {
             Request::DeleteBelow(Box::new(deletion.clone())),
             Request::DeletionsAfter { after: 3, applied: 4 },
             Request::SubQuery(SubQuery::Summary { ownership: 8, is_partial: true }),
-            Request::Read(ReadRequest::Ends { partitions: [PARTITION].into_iter().collect(), is_partial: true }),
+            Request::Read(ReadRequest::Ends {
+                partitions: [PARTITION].into_iter().collect(),
+                is_partial: true,
+            }),
         ],
         vec![Response::DeletionsAfter(vec![(4, deletion)])],
     )
@@ -138,10 +149,7 @@ pub fn of_checks() -> (Vec<Request>, Vec<Response>) {
     use zepto_protocol::message::Forks;
     let parts = SnapshotAnswer::Parts(vec![zepto_protocol::message::SnapshotParts::default()]);
     (
-        vec![
-            Request::ProducerNumbers(ProducerId(9)),
-            Request::Snapshot(SnapshotRequest::Parts),
-        ],
+        vec![Request::ProducerNumbers(ProducerId(9)), Request::Snapshot(SnapshotRequest::Parts)],
         vec![
             Response::ProducerNumbers([(PARTITION, 6)].into()),
             Response::Snapshot(parts),
@@ -188,8 +196,7 @@ pub fn of_counting() -> (Vec<Request>, Vec<Response>) {
     let queries = [Figure::Summary, Figure::Aggregate, Figure::Last, bars].map(query);
     let last = Wanted::Last(counting(TradeRule::Eligible));
     let steps =
-        [last, Wanted::Summaries(counting(TradeRule::All)), Wanted::PresentSummaries]
-            .map(step);
+        [last, Wanted::Summaries(counting(TradeRule::All)), Wanted::PresentSummaries].map(step);
     (queries.into_iter().chain(steps).collect(), Vec::new())
 }
 
@@ -229,7 +236,10 @@ pub fn of_bundles() -> (Vec<Request>, Vec<Response>) {
     });
     let asked = Bundle { table: 1, symbol: "a".into(), with_gaps: true, reads };
     let image = Some(BookImage { to_ns: 300, bytes: vec![1, 2] });
-    let image = step_answer(Page { book: Some(BookStart { kind: 2, first_ns: 7, image }), ..Page::default() });
+    let image = step_answer(Page {
+        book: Some(BookStart { kind: 2, first_ns: 7, image }),
+        ..Page::default()
+    });
     let end = End { partition: PARTITION, life: Epoch(3), sequence: 301 };
     let notes = Some(BookNotes::default());
     let series = SeriesAtCut { symbol: 5, index: 302, end, pages: vec![image], notes };
