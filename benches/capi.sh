@@ -19,11 +19,11 @@ c++ -std=c++17 -O2 -I"$work/prefix/include" benches/capi/ingest.cpp -o "$work/in
 
 start_node "$target/zepto-host" "$work/node" --memory 4GiB
 for run in $(seq "$runs"); do
-    "$target/examples/ingest" "$at" "$rounds" >>"$work/all"
-    "$work/ingest" "$at" "$rounds" >>"$work/all"
-    "$work/ingest" own "$work/own-$run" "$rounds" >>"$work/all"
+    "$target/examples/ingest" "$at" "$rounds"
+    "$work/ingest" "$at" "$rounds"
+    "$work/ingest" own "$work/own-$run" "$rounds"
     rm -rf "$work/own-$run"
-done
+done >>"$work/all"
 
 median() { awk -v what="$1" -v place="$2" '$1 == what { print $place }' "$work/all" | sort -n |
     awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }

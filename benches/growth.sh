@@ -3,6 +3,7 @@
 # needs jq and curl, and prints a column for each length.
 #   benches/growth.sh PROGRAM [DAYS...]
 set -euo pipefail
+# shellcheck source=benches/node.sh
 source "$(dirname "$0")/node.sh"
 host=$(realpath "$1")
 shift
@@ -151,6 +152,7 @@ measure_join() {
     { kill -9 "${nodes[@]}" && wait "${nodes[@]}"; } 2>/dev/null || true
 }
 
+columns=()
 for days; do
     {
         row days "$days"
@@ -165,6 +167,7 @@ for days; do
         measure_join "$days" --config "$work/shared.toml"
         rm -rf "$work"/[a-d]
     } >"$work/$days.column"
+    columns+=("$work/$days.column")
 done
 awk -F'\t' '{ name[FNR] = $1; values[FNR] = values[FNR] sprintf("%10s", $2) }
-    END { for (i = 1; i in name; i++) printf "%-56s%s\n", name[i], values[i] }' $(printf "$work/%s.column " "$@")
+    END { for (i = 1; i in name; i++) printf "%-56s%s\n", name[i], values[i] }' "${columns[@]}"

@@ -1,4 +1,5 @@
 # Starts and stops nodes, for scripts that source this file.
+# shellcheck shell=bash
 
 node=
 
@@ -15,6 +16,7 @@ start_member() {
         kill -0 "$node" || { cat "$directory/log" >&2; exit 1; }
         sleep 0.05
     done
+    # shellcheck disable=SC2034  # the caller uses it
     at=$(jq -r .address "$directory/announced")
 }
 

@@ -3,6 +3,7 @@
 # `status` shows that nothing moves. It needs jq.
 #   benches/pause.sh PROGRAM
 set -euo pipefail
+# shellcheck source=benches/node.sh
 source "$(dirname "$0")/node.sh"
 host=$(realpath "$1")
 work=$(mktemp -d)

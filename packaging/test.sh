@@ -12,6 +12,8 @@ if [ "$(id -u)" -ne 0 ] || ! command -v dpkg-shlibdeps >/dev/null; then
     exit
 fi
 if [ "${1:-}" != inside ]; then
+    # The notices need the sources of all crates, and there is no network inside.
+    cargo fetch -q --locked --target "$(rustc --print host-tuple)"
     exec unshare --mount --net --pid --fork --kill-child "$0" inside "$@"
 fi
 from=${2:-${CARGO_TARGET_DIR:-target}/debug}
@@ -56,13 +58,13 @@ use() {
     start "$@"
     printf 'ts_ns,symbol,kind,price,size\n1723161600000000000,spot:BTCUSDT,trade,61700.5,0.25\n' |
         "${inside[@]}" zepto-host feed - --to $at
-    kill -KILL $node
-    wait $node 2>/dev/null || [ $? -eq 137 ]
+    kill -KILL "$node"
+    wait "$node" 2>/dev/null || [ $? -eq 137 ]
     start "$@"
     shows 61700.5 "${inside[@]}" zepto-host query vwap spot:BTCUSDT --at $at
     [ ! -e "$root/usr/bin/feed" ] || shows 'acknowledged 100000, refused 0' "${inside[@]}" feed $at
-    kill $node
-    wait $node
+    kill "$node"
+    wait "$node"
 }
 
 packaging/image.sh --from "$from" --to "$work"
@@ -91,7 +93,7 @@ shows '# Writing plugins' head -n 1 "$doc/docs/writing-plugins.md"
 shows '# Configuration' head -n 1 "$doc/docs/reference/configuration.md"
 for setting in After=.*remote-fs RequiresMountsFor=.*/snapshots StartLimitIntervalSec=0 \
     RestartPreventExitStatus=2 LimitMEMLOCK=infinity; do
-    shows = grep "^$setting" "$root/usr/lib/systemd/system/zepto-host.service"
+    shows '=' grep "^$setting" "$root/usr/lib/systemd/system/zepto-host.service"
 done
 shows gateway grep '^ExecStart=/usr/bin/' "$root/usr/lib/systemd/system/zepto-gateway.service"
 shows 'transform run' grep '^ExecStart=/usr/bin/' "$root/usr/lib/systemd/system/zepto-transform@.service"

@@ -1,5 +1,6 @@
 # The parts of `tests/run.sh long`, which sources this file.
 # shellcheck shell=bash
+# shellcheck disable=SC2154  # tests/steps.sh sets `target`
 
 # The tests that only parts of `long` run.
 valgrind_tests=(valgrind_finds_no_error_in_feed)
@@ -126,5 +127,7 @@ run_long() {
     export NEXTEST_PROFILE=long
     provide_all
     build --tests
+    # The parts do not depend on each other.
+    export ZEPTO_KEEP_GOING=1
     for part in "$@"; do "long_$part"; done
 }

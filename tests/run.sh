@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Runs checks and tests, also from a fresh clone. It shares the build of `cargo run`.
-#   tests/run.sh                a test of every promise (tests/promises.txt), and tests/tidy
-#   tests/run.sh rest           all other tests, format and lints, packages, Python and the web page
-#   tests/run.sh all            both
+#   tests/run.sh                tests/tidy, and a test of every promise (tests/promises.txt)
+#   tests/run.sh lint           format, ShellCheck, tests/tidy, the dependencies and Clippy
+#   tests/run.sh rest           packages, Python, the web page and all other tests
+#   tests/run.sh all            lint, and then all of these tests
 #   tests/run.sh long [NAME...] what takes longer; all parts, or those named:
 #       seeds operator clusters defects loom valgrind toolchains servers kubernetes fuzz sanitizers ucx rdma power wheel api peers
-# Each step prints its processor time, and the last line counts the passed and failed tests. The exit
-# code is 0 only if every step passed.
+# The first failed step ends the run, except in `long` or with ZEPTO_KEEP_GOING=1. Each step prints its
+# processor time, and the last line counts the tests. The exit code is 0 only if every step passed.
 #
 # As root on a machine with apt, it installs missing packages; elsewhere it lists them in one line.
 # Where micromamba is, it installs cargo-nextest, cargo-deny, SeaweedFS, Prometheus, Kubernetes and Go.
@@ -50,7 +51,7 @@ are_plugins_unchanged() {
     local built
     [ "$(git rev-parse --is-shallow-repository 2>/dev/null)" = false ] &&
         built=$(git rev-list -1 HEAD -- 'plugins/*.wasm') && [ -n "$built" ] &&
-        git diff --quiet "$built" -- abi plugins ':!*.md'
+        git diff --quiet "$built" -- abi plugins ':!*.md' ':!plugins/k8s/deploy'
 }
 
 # Checks the dependencies against deny.toml. It never compiles cargo-deny, which takes minutes.
@@ -77,6 +78,26 @@ build() {
 # Prints the program and the name of each test of the short run.
 promises() { grep '^[a-z]' tests/promises.txt; }
 
+# Checks every script. The files of packaging/deb without an ending are scripts, too.
+scripts() {
+    find . -type d -exec test -e {}/CACHEDIR.TAG \; -prune -o -name '*.sh' -print0 |
+        xargs -0 shellcheck --external-sources .ci/run packaging/deb/{postinst,postrm,prerm}
+}
+
+# It compiles only serde, with the features of the shared build.
+tidy() { step tidy cargo test --workspace --test tidy --locked; }
+
+# The quickest check comes first.
+run_lint() {
+    provide "shellcheck=shellcheck" "cc=gcc libc6-dev"
+    step format cargo fmt --all --check
+    step scripts scripts
+    tidy
+    borrow cargo-deny cargo-deny=0.19
+    step dependencies dependencies
+    step clippy cargo clippy --workspace --all-targets --locked --keep-going -- -D warnings
+}
+
 run_promises() {
     # With zepto-host among the packages, dependencies keep the features of the build.
     local program name names=() programs=() packages=(-p zepto-host)
@@ -84,43 +105,44 @@ run_promises() {
     for program in $(promises | cut -d' ' -f1 | sort -u); do
         if [[ $program == zepto-* ]]; then packages+=(-p "$program"); else programs+=(--test "$program"); fi
     done
-    provide_for_promises
-    build --exclude zepto-python --test tidy "${programs[@]}"
-    step tidy tests --workspace --test tidy
+    build --exclude zepto-python "${programs[@]}"
     step promises tests --workspace "${programs[@]}" -- "${names[@]}"
     step units tests "${packages[@]}" --lib -- "${names[@]}"
+}
+
+# Compiles the other tests, and tests the examples in comments. The benchmarks have no examples, and
+# would bring criterion.
+build_tests() {
+    attempt build-tests nice cargo build --workspace --tests --locked &&
+        attempt examples nice cargo test --workspace --exclude zepto-benches --doc --locked
 }
 
 run_rest() {
     local name
     while read -r _ name; do skips+=(--skip "$name"); done < <(promises)
-    provide_all
-    step format cargo fmt --all --check
-    build --tests
-    borrow cargo-deny cargo-deny=0.19
-    step dependencies dependencies
+    build
+    # The next steps mostly wait, so the compiler runs beside them. They must not build in this target
+    # directory, because cargo would wait for its lock.
+    begin_beside build_tests
     step packages packaging/test.sh
-    if are_plugins_unchanged; then skips+=(--skip "$plugin_test"); else compare_plugins; fi
-    step test tests --workspace --exclude zepto-tidy --tests -- "${skips[@]}"
-    # The next steps leave a core idle. They must not call cargo build, which would wait for this.
-    step lint nice cargo clippy --workspace --all-targets --locked --keep-going -- -D warnings >"$work/lint" &
     ZEPTO_IS_BUILT=1 step python tests/python.sh
     provide "chromium=chromium"
     step web tests/web.sh
-    wait $!
-    cat "$work/lint"
-    step examples cargo test --workspace --doc --locked
+    if are_plugins_unchanged; then skips+=(--skip "$plugin_test"); else compare_plugins; fi
+    finish_beside
+    step test tests --workspace --exclude zepto-tidy --tests -- "${skips[@]}"
 }
 
 usage() {
-    sed -n '2,9s/^# \?//p' "$0" >&2
+    sed -n '2,10s/^# \?//p' "$0" >&2
     exit 2
 }
 
 case $#:${1:-} in
-0:) run_promises ;;
-1:rest) run_rest ;;
-1:all) run_promises; run_rest ;;
+0:) provide_for_promises; tidy; run_promises ;;
+1:lint) run_lint ;;
+1:rest) provide_all; run_rest ;;
+1:all) run_lint; provide_all; run_promises; run_rest ;;
 *:long)
     shift
     [ $# -gt 0 ] || set -- seeds operator clusters defects loom valgrind toolchains servers kubernetes fuzz sanitizers ucx rdma power wheel api peers

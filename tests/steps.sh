@@ -5,7 +5,9 @@
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 # Whatever a test leaves behind goes with this directory. Some tests run programs as another user.
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+# The process group of what `begin_beside` has started.
+beside=
+trap '[ -z "$beside" ] || kill -- "-$beside" 2>/dev/null || true; rm -rf "$work"' EXIT
 chmod 755 "$work"
 mkdir -m 1777 "$work/tmp"
 export TMPDIR=$work/tmp
@@ -51,13 +53,12 @@ count_processor() {
     spent=$(LC_ALL=C awk -F'[ms ]+' 'NR == 2 { printf "%d", 60 * ($1 + $3) + $2 + $4 }' "$file")
 }
 
-# Runs a step and shows its output. A failure does not end the script: step NAME COMMAND...
-step() {
-    local name=$1 begun=$SECONDS before result=passed
+# Runs a step, shows its output, and notes its result for `sum_up`: attempt NAME COMMAND...
+# It is a subshell, so that the processor time is that of this step alone.
+attempt() (
+    name=$1 begun=$SECONDS result=passed
     shift
     echo "== $name: $*"
-    count_processor
-    before=$spent
     if ! "$@" 2>&1 | tee "$work/step-$name"; then
         result=FAILED
         printf ' %s' "$name" >>"$work/broken"
@@ -65,10 +66,38 @@ step() {
         grep -qE '^test result: FAILED' "$work/step-$name" ||
             echo 'test result: FAILED. 0 passed; 1 failed;' >>"$work/step-$name"
     fi
-    flock "$work/all" cat "$work/step-$name" >>"$work/all"
+    flock "$work/lock" cat "$work/step-$name" >>"$work/all"
     count_processor
-    echo "== $name: $result in $((SECONDS - begun)) s, $((spent - before)) s of the processor" |
-        tee -a "$work/steps"
+    echo "== $name: $result in $((SECONDS - begun)) s, $spent s of the processor" | tee -a "$work/steps"
+    [ $result = passed ]
+)
+
+# Ends the script after a failure, unless ZEPTO_KEEP_GOING is set.
+stop() {
+    [ -z "${ZEPTO_KEEP_GOING:-}" ] || return 0
+    sum_up || true
+    exit 1
+}
+
+# Runs a step, whose failure ends the script: step NAME COMMAND...
+step() { attempt "$@" || stop; }
+
+# Runs a command in the background, until `finish_beside` or the end of the script: begin_beside COMMAND...
+begin_beside() {
+    # Job control gives it a process group, by which its children can be ended too.
+    set -m
+    "$@" </dev/null &>"$work/beside" &
+    beside=$!
+    set +m
+}
+
+# Waits for that command, and shows its output. Its failure ends the script.
+finish_beside() {
+    local code=0
+    wait "$beside" || code=$?
+    beside=
+    cat "$work/beside"
+    [ "$code" -eq 0 ] || stop
 }
 
 # Runs the tests whose names contain a word, or all of them, apart from those
@@ -88,7 +117,21 @@ tests() {
         failed = count["failures"] + count["errors"]
         printf "test result: %s. %d passed; %d failed;\n", failed ? "FAILED" : "ok",
             count["tests"] - count["skipped"] - failed, failed }' "$report" || code=1
+    module_times "$report"
     return $code
+}
+
+# Prints how long the tests of each module have taken together, the dearest first: module_times JUNIT
+# These are times by the clock, so tests that ran side by side count in full.
+module_times() {
+    echo 'seconds  tests  program and module'
+    LC_ALL=C awk -F'"' '/<testcase / {
+        for (i = 1; i < NF; i += 2) { key = $i; gsub(/.* |=/, "", key); field[key] = $(i + 1) }
+        module = field["classname"]
+        if (split(field["name"], path, "::") > 1) module = module " " path[1]
+        seconds[module] += field["time"]; count[module]++ }
+        END { for (module in count) printf "%7.1f  %5d  %s\n", seconds[module], count[module], module }' "$1" |
+        LC_ALL=C sort -rn
 }
 
 # Repeats what each failed test has printed, for logs that keep only their end: failures OUTPUT
