@@ -18,9 +18,10 @@ rm -rf "$pages"
 mkdir "$pages"
 ZEPTO_PAGES=$pages doxygen packaging/api/Doxyfile
 
-# pdoc imports the package, so its native module has to be built.
+# pdoc imports the package, so its native module has to be built. The quickest build will do.
 [ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
-"$tools/bin/pip" install -q --disable-pip-version-check 'pdoc==16.*' './host/python[pandas,polars]'
+MATURIN_PEP517_ARGS='--profile dev' \
+    "$tools/bin/pip" install -q --disable-pip-version-check 'pdoc==16.*' './host/python[pandas,polars]'
 "$tools/bin/pdoc" --no-show-source --output-directory "$pages/python" zepto_client
 
 ls "$pages/cpp/index.html" "$pages/python/zepto_client.html" "$target/doc/zepto_client/index.html"
