@@ -25,7 +25,7 @@ install -D -m 755 "$from/zepto-host" "$program"
 host/symbols.sh "$program"
 host/capi/install.sh --prefix "$prefix" --libdir "$libdir" --from "$from"
 # The pages keep their folders, so that the links between them work.
-for page in README.md SECURITY.md docs/*.{md,svg} docs/*/* plugins/*/README.md; do
+for page in README.md CHANGELOG.md SECURITY.md docs/*.{md,svg} docs/*/* plugins/*/README.md; do
     case $page in plugins/templates/* | plugins/examples/*) continue ;; esac
     install -D -m 644 "$page" "${DESTDIR:-}$prefix/share/doc/zepto/$page"
 done

@@ -34,7 +34,7 @@ if [[ $version == *-* ]]; then changelog=changelog.Debian.gz; else changelog=cha
 gzip -9n >"$doc/$changelog" <<END
 zepto ($version) unstable; urgency=medium
 
-  * Package of $built. The history of its sources has the changes.
+  * Package of $built. CHANGELOG.md has the changes.
 
  -- $maintainer  $(date -u -R -d "@$SOURCE_DATE_EPOCH")
 END

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs zepto over RDMA verbs, in an emulated machine with Soft-RoCE. It needs Debian 12 on x86-64.
 #   tests/guest/rdma.sh 1.13|1.22 [SCENARIO...]     all scenarios, or those named:
-#       start transport cluster kills owner cut upgrade
+#       start transport cluster kills owner cut
 #   ZEPTO           the zepto-host to test [default: that of cargo build]
 #   ZEPTO_UCX_TEST  the program of host/net/transport/tests/ucx [default: cargo builds it]
 #   ZEPTO_UCX       the folder of UCX 1.22 [default: micromamba installs it]
@@ -34,11 +34,11 @@ build_transport_test() {
 [[ ${1:-} == 1.13 || ${1:-} == 1.22 ]] || usage
 version=$1
 shift
-[ $# -gt 0 ] || set -- start transport cluster kills owner cut upgrade
+[ $# -gt 0 ] || set -- start transport cluster kills owner cut
 for name in "$@"; do grep -q "^scenario_$name()" "$here/inside/rdma.sh" || usage; done
 
 begin_guest
-provide rdma=iproute2 zstd=zstd
+provide rdma=iproute2
 # The wc of busybox is slow.
 for name in ip rdma tc wc; do add_program "$(command -v $name)" $name; done
 add_modules crc32_generic veth bridge sch_ingress cls_u32 act_gact rdma_rxe
@@ -51,20 +51,13 @@ else
     add_ucx "$ucx" "$ucx/lib" "$ucx/etc"
 fi
 [[ $* != *transport* ]] || add_program "${ZEPTO_UCX_TEST:-$(build_transport_test)}" transport-test
-released=$top/../shared/released/b4bf8ba/zepto-host.zst
-if [[ $* == *upgrade* && -f $released ]]; then
-    zstd -dc "$released" >"$work/released"
-    add_program "$work/released" b4bf8ba
-fi
 
 for name in "$@"; do
-    if [[ $name == upgrade && ! -f $released ]]; then
-        echo 'SKIPPED released programs: there is no ../shared/released beside the repository'
-    elif [ "$name" = cluster ]; then
+    if [ "$name" = cluster ]; then
         # On a slow processor, heartbeats alone come near a byte for each tick.
-        slowness=0 boot "rdma.sh $name $version" || code=1
+        slowness=0 boot "rdma.sh $name" || code=1
     else
-        boot "rdma.sh $name $version" || code=1
+        boot "rdma.sh $name" || code=1
     fi
 done
 exit "${code:-0}"

@@ -1,7 +1,7 @@
 # Nodes, feeds and checks for the scripts in the guest. Nodes are numbered from 1. It is sourced.
 # shellcheck shell=dash disable=SC2086  # flags are split into words
 
-program=zepto-host data=/tmp node_flags='' client_flags=''
+data=/tmp node_flags='' client_flags=''
 header=symbol,time,kind,price,size
 # The rows that have been given to feeds.
 rows=0
@@ -71,7 +71,7 @@ flags_of() {
         "$([ "$1" -eq 1 ] || echo --seed "$(at 1)")"
 }
 
-launch() { spawn "n$1" "$1" $program run "$(flags_of "$1")"; }
+launch() { spawn "n$1" "$1" zepto-host run "$(flags_of "$1")"; }
 is_ready() { page "$1" readyz >/dev/null; }
 has_started() { is_ready "$1" || has_ended "n$1"; }
 gets_ready() { within 90 has_started "$1" && is_running "n$1"; }
@@ -94,7 +94,7 @@ next_file() {
     rows=$((rows + $1))
 }
 
-begin_feed() { spawn feed 0 $program feed $file --to "$(at 1)" $client_flags; }
+begin_feed() { spawn feed 0 zepto-host feed $file --to "$(at 1)" $client_flags; }
 feed() { begin_feed && ends_with 0 feed; }
 stored() { metric "$1" 'zepto_store_ticks '; }
 has_stored() { [ "$(stored "$1")" -ge "$2" ]; }

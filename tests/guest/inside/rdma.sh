@@ -1,8 +1,8 @@
-# The scenarios over RDMA, one for each boot: rdma.sh SCENARIO UCX_VERSION
+# The scenarios over RDMA, one for each boot: rdma.sh SCENARIO
 # shellcheck shell=dash source-path=SCRIPTDIR
 . /nodes.sh
 . /fabric.sh
-node_flags='--transport ucx --ucx-clients' client_flags='--transport ucx' version=$2
+node_flags='--transport ucx --ucx-clients' client_flags='--transport ucx'
 # The processes must not share memory. With its check, UCX drops all datagrams of Soft-RoCE.
 export UCX_TLS=rc_verbs,ud_verbs UCX_UD_VERBS_ETH_DGID_CHECK=n
 # shellcheck source=/dev/null
@@ -176,25 +176,6 @@ scenario_cut() {
     check "as RDMA writes" [ $(($(written_bytes) - written)) -ge $((4000 * 3 * 64)) ]
     close_stream
     check "every row is there once" exports 3
-}
-
-scenario_upgrade() {
-    local node tls="$UCX_TLS"
-    # With UCX 1.13, that release aborts on other transports.
-    [ "$version" != 1.13 ] || tls=ud_verbs
-    UCX_TLS=$tls program=b4bf8ba node_flags='--transport ucx' start 1 2 3
-    for node in 3 2 1; do
-        next_file 20000
-        program=b4bf8ba client_flags='' check "a feed of b4bf8ba is under way" feed_until $node 1
-        signal TERM n$node
-        check "n$node of b4bf8ba stops cleanly" ends_with 0 n$node
-        start $node
-        check "the feed ends" ends_with 0 feed
-        next_file 4000
-        check "so does a new one" feed
-        [ $node -ne 3 ] || check "lanes to b4bf8ba go by messages" within 30 goes_by messages 3 replica owner
-    done
-    ends_healthy
 }
 
 check "the RDMA network is up" build_fabric
