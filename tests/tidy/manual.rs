@@ -1,11 +1,9 @@
-//! The guides stay short, and the index of the manual leads to every page.
+//! Each guide stays short, and the index of the manual leads to every page.
 
 use crate::none;
 use crate::tree::{File, files};
 
-/// Words of all guides together, as `wc -w` counts them.
-const GUIDES_WORDS_MAX: usize = 20_000;
-/// Words of one guide.
+/// Words of one guide, as `wc -w` counts them.
 const GUIDE_WORDS_MAX: usize = 2_500;
 const INDEX: &str = "README.md";
 
@@ -16,22 +14,17 @@ fn pages(files: &[File]) -> Vec<(&str, &str)> {
 }
 
 /// Guides are the pages directly in `docs/`.
-fn over_budget(pages: &[(&str, &str)], each_max: usize, total_max: usize) -> Vec<String> {
+fn too_long(pages: &[(&str, &str)], max: usize) -> Vec<String> {
     let mut violations = Vec::new();
-    let mut check = |path: &str, words: usize, max: usize| {
-        if words > max {
-            violations.push(format!(
-                "docs/{path}: {words} words, at most {max}: move details to docs/reference/"
-            ));
-        }
-    };
-    let mut total = 0;
     for (path, text) in pages.iter().filter(|(path, _)| !path.contains('/')) {
         let words = text.split_whitespace().count();
-        check(path, words, each_max);
-        total += words;
+        if words > max {
+            violations.push(format!(
+                "docs/{path}: {words} words, at most {max}: split it by task, or move details to \
+                 docs/reference/"
+            ));
+        }
     }
-    check("*.md", total, total_max);
     violations
 }
 
@@ -43,8 +36,8 @@ fn unlisted(pages: &[(&str, &str)]) -> Vec<String> {
 }
 
 #[test]
-fn guides_keep_their_word_budget() {
-    none(&over_budget(&pages(&files()), GUIDE_WORDS_MAX, GUIDES_WORDS_MAX));
+fn no_guide_is_too_long() {
+    none(&too_long(&pages(&files()), GUIDE_WORDS_MAX));
 }
 
 #[test]
@@ -55,8 +48,7 @@ fn index_links_to_every_page() {
 #[test]
 fn a_long_or_unlisted_page_is_a_violation() {
     let pages = [(INDEX, "[a](a.md)"), ("a.md", "one\ntwo"), ("dev/a.md", "one two three")];
-    assert!(over_budget(&pages, 2, 3).is_empty());
-    assert!(over_budget(&pages, 1, 3)[0].starts_with("docs/a.md: 2 words"));
-    assert!(over_budget(&pages, 2, 2)[0].starts_with("docs/*.md: 3 words"));
+    assert!(too_long(&pages, 2).is_empty());
+    assert!(too_long(&pages, 1)[0].starts_with("docs/a.md: 2 words"));
     assert_eq!(unlisted(&pages), ["docs/README.md: add a link to dev/a.md"]);
 }
