@@ -14,9 +14,11 @@
 //! * [`journaled`], [`snapshots`], [`feeds`]: records that files and the control log share.
 //! * [`decoding`]: reads such records, and messages.
 //! * [`heartbeat`], [`progress`]: how a node shows that it is alive.
+//! * [`backoff`]: pauses between attempts.
 //! * [`size`], [`text`], [`refusals`]: sizes and numbers as text, and counts of refusals.
 #![forbid(unsafe_code)]
 
+pub mod backoff;
 pub mod copying;
 pub mod counters;
 pub mod counting;

@@ -1,6 +1,7 @@
 //! Decides which nodes this node asks for admission, and when: often while it is alone, and rarely
 //! afterwards. The rare requests reunite the halves of a cluster after a network partition.
 
+use crate::pauses::doubled;
 use core::net::SocketAddr;
 use core::time::Duration;
 use rand::Rng;
@@ -17,7 +18,8 @@ pub struct Join {
     seeds: Vec<SocketAddr>,
     interval: u64,
     is_alone: bool,
-    pause: u64,
+    /// Attempts since the node was last found to be alone.
+    attempts: usize,
     at: u64,
 }
 
@@ -25,7 +27,7 @@ impl Join {
     /// Creates the state of a lone node, which contacts others at once.
     pub fn new(seeds: Vec<SocketAddr>, interval: Duration, now: u64) -> Self {
         let interval = interval.as_nanos() as u64;
-        Self { seeds, interval, is_alone: true, pause: interval, at: now }
+        Self { seeds, interval, is_alone: true, attempts: 0, at: now }
     }
 
     /// Whether no other node knows this one.
@@ -53,7 +55,7 @@ impl Join {
     /// This node needs admission again: all other nodes are gone, or they consider it down.
     pub fn restart(&mut self, now: u64) {
         self.is_alone = true;
-        self.pause = self.interval;
+        self.attempts = 0;
         self.at = now;
     }
 
@@ -73,8 +75,9 @@ impl Join {
             return Vec::new();
         }
         let longest = PAUSE_INTERVALS_MAX * self.interval;
-        let (count, pause) = if self.is_alone { (CONTACTS_MAX, self.pause) } else { (1, longest) };
-        self.pause = (self.pause * 2).min(longest);
+        let growing = doubled(self.interval, longest, self.attempts);
+        let (count, pause) = if self.is_alone { (CONTACTS_MAX, growing) } else { (1, longest) };
+        self.attempts = self.attempts.saturating_add(1);
         // 80 to 120 percent, so that nodes that start together do not send together.
         let percent = 80 + random.next_u64() % 41;
         self.at = now.saturating_add(pause / 100 * percent);

@@ -8,6 +8,7 @@ mod addresses;
 mod config;
 mod identity;
 mod join;
+mod pauses;
 mod protocol;
 mod queue;
 mod swim;
@@ -45,8 +46,9 @@ pub struct Gossip {
     granted: u64,
     swim: Option<Swim>,
     socket: Option<Token>,
-    /// The time of the next attempt to bind the socket, and the pause after a failure.
-    bind: (Option<u64>, u64),
+    /// The time of the next attempt to bind the socket, and the failures since it worked.
+    bind_at: Option<u64>,
+    bind_failures: usize,
     /// The current generation, and the members that the previous instance knew.
     generation: u64,
     inherited: Vec<Member<Peer>>,
@@ -74,14 +76,14 @@ impl Gossip {
             Error::new(error.status, text)
         })?;
         self.socket = Some(socket);
-        self.bind.0 = None;
+        self.bind_at = None;
         Ok(())
     }
 
     /// Carries out what follows from an event.
     fn follow_up(&mut self, host: &Host) -> Result<(), Error> {
         let now = host.moment().mono_ns;
-        if self.bind.0.is_some_and(|at| at <= now) {
+        if self.bind_at.is_some_and(|at| at <= now) {
             self.bind(host)?;
             // Nothing was sent while there was no socket.
             if let Some(swim) = &mut self.swim {
@@ -159,7 +161,7 @@ impl Gossip {
     /// Sets the timer to the next time at which something is due.
     fn arm(&mut self, host: &Host, now: u64) -> Result<(), Error> {
         let Some(swim) = &self.swim else { return Ok(()) };
-        let others = [self.report_at.0, self.bind.0].into_iter().flatten();
+        let others = [self.report_at.0, self.bind_at].into_iter().flatten();
         let at = others.fold(swim.wakes_at(), u64::min);
         if at != self.armed {
             host.set_timer(TIMER, at.saturating_sub(now), 0)?;
@@ -181,7 +183,8 @@ impl Plugin for Gossip {
             granted: open.granted_caps,
             swim: None,
             socket: None,
-            bind: (None, BIND_RETRY.0),
+            bind_at: None,
+            bind_failures: 0,
             generation: 0,
             inherited: Vec::new(),
             revision: 0,
@@ -226,7 +229,8 @@ impl Plugin for Gossip {
             self.send(host);
         }
         (self.swim, self.socket) = (None, None);
-        self.bind = (None, BIND_RETRY.0);
+        self.bind_at = None;
+        self.bind_failures = 0;
         Ok(())
     }
 
@@ -239,7 +243,7 @@ impl Plugin for Gossip {
     }
 
     fn datagram(&mut self, host: &Host, _: Token, datagram: &Datagram<'_>) -> Result<(), Error> {
-        self.bind.1 = BIND_RETRY.0;
+        self.bind_failures = 0;
         let Some(swim) = &mut self.swim else { return Ok(()) };
         let received = swim.receive(datagram.data, host.moment().mono_ns);
         if received == Received::Dropped && self.is_granted(capability::METRIC) {
@@ -252,8 +256,9 @@ impl Plugin for Gossip {
         if self.socket == Some(token) {
             // The previous version may still have the port, until it stops.
             self.socket = None;
-            let (pause, longest) = (self.bind.1, BIND_RETRY.1);
-            self.bind = (Some(host.moment().mono_ns + pause), (pause * 2).min(longest));
+            let pause = pauses::doubled(BIND_RETRY.0, BIND_RETRY.1, self.bind_failures);
+            self.bind_at = Some(host.moment().mono_ns + pause);
+            self.bind_failures = self.bind_failures.saturating_add(1);
         }
         self.follow_up(host)
     }

@@ -1,7 +1,12 @@
 //! Pauses after failures. They double, and they depend on the name of the node, so that the nodes
 //! of a cluster do not all return at once. Nothing here is random.
 
+use backon::{BackoffBuilder, ExponentialBuilder};
+use core::time::Duration;
 use std::hash::{DefaultHasher, Hash, Hasher};
+
+/// Number of pauses that may grow. All later ones are the longest.
+const GROWING_MAX: usize = 32;
 
 /// The pauses of one node.
 #[derive(Debug)]
@@ -9,7 +14,7 @@ pub struct Backoff {
     first_ms: u64,
     longest_ms: u64,
     node: String,
-    failures: u32,
+    failures: usize,
     /// Number of pauses so far, so that each one is spread differently.
     pauses: u64,
 }
@@ -24,9 +29,13 @@ impl Backoff {
     /// Something has failed: returns the pause before the next attempt, ms. It is at most
     /// `most_ms`, and half of it is fixed.
     pub fn next_ms(&mut self, most_ms: u64) -> u64 {
-        let doubled = self.first_ms.saturating_mul(1 << self.failures.min(20));
-        self.failures += 1;
-        self.spread_ms(doubled.min(self.longest_ms).min(most_ms))
+        let [first, longest] =
+            [self.first_ms, self.longest_ms.min(most_ms)].map(Duration::from_millis);
+        let pauses = ExponentialBuilder::new().with_min_delay(first).with_max_delay(longest);
+        let pause =
+            pauses.with_max_times(GROWING_MAX).build().nth(self.failures).unwrap_or(longest);
+        self.failures = self.failures.saturating_add(1);
+        self.spread_ms(pause.as_millis() as u64)
     }
 
     /// Returns a time between half of `ms` and `ms`.

@@ -21,6 +21,7 @@ use job::{End, Job};
 use multiparts::Multiparts;
 use pause::Pause;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use zepto_sdk::{
     About, Error, Host, Level, Open, Plugin, Response, SnapFiles, SnapKept, Status, Token,
     capability,
@@ -29,16 +30,17 @@ use zepto_sdk::{
 const SECOND_NS: u64 = 1_000_000_000;
 /// The timer after which a job begins, or repeats failed requests.
 const GO_ON: u64 = 1;
-/// The first and the longest time before a snapshot that has failed is tried again, in seconds.
-const PAUSE_S: (u64, u64) = (2, 30);
+/// The first and the longest time before a snapshot that has failed is tried again.
+const AGAIN_FIRST: Duration = Duration::from_secs(2);
+const AGAIN_LONGEST: Duration = Duration::from_secs(30);
 /// The longest one for a damaged snapshot: each attempt reads the whole file.
-const DAMAGED_PAUSE_S: u64 = 600;
+const DAMAGED_LONGEST: Duration = Duration::from_secs(600);
 
 /// How the last attempt at a snapshot has ended.
 #[derive(Debug)]
 enum Attempt {
     Uploaded,
-    Failed { why: Error, pause_s: u64, until_ns: u64 },
+    Failed { why: Error, earlier: usize, until_ns: u64 },
 }
 
 /// The uploads of a node. It works on one snapshot at a time.
@@ -85,16 +87,17 @@ impl Uploader {
             }
             End::Failed(why) => {
                 let longest =
-                    if why.status == Status::Invalid { DAMAGED_PAUSE_S } else { PAUSE_S.1 };
-                let pause_s = match before {
-                    Some(Attempt::Failed { pause_s, .. }) => longest.min(2 * pause_s),
-                    _ => PAUSE_S.0,
+                    if why.status == Status::Invalid { DAMAGED_LONGEST } else { AGAIN_LONGEST };
+                let earlier = match before {
+                    Some(Attempt::Failed { earlier, .. }) => earlier.saturating_add(1),
+                    _ => 0,
                 };
+                let pause_s = pause::doubled(AGAIN_FIRST, longest, earlier).as_secs();
                 let in_s = pause_s.max(left_ns / SECOND_NS);
                 let until_ns = host.moment().mono_ns + in_s * SECOND_NS;
                 let text =
                     format!("{}; unless deleted, {directory} is tried again in {in_s} s", why.text);
-                self.attempts.insert(directory, Attempt::Failed { why, pause_s, until_ns });
+                self.attempts.insert(directory, Attempt::Failed { why, earlier, until_ns });
                 host.count("uploads_failed", 1);
                 return Err(Error::new(Status::Io, text));
             }

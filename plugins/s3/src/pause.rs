@@ -1,5 +1,6 @@
 //! The pause of all requests after one has failed.
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use std::time::Duration;
 
 const FIRST: Duration = Duration::from_secs(1);
@@ -7,27 +8,36 @@ const FIRST: Duration = Duration::from_secs(1);
 pub const LONGEST: Duration = Duration::from_secs(30);
 /// The longest pause that a server gets on request.
 const ASKED_MAX: Duration = Duration::from_secs(300);
+/// Number of pauses that may grow. All later ones are the longest.
+const GROWING_MAX: usize = 32;
+
+/// The pause after a failure that follows `earlier` others.
+pub fn doubled(first: Duration, longest: Duration, earlier: usize) -> Duration {
+    let pauses = ExponentialBuilder::new().with_min_delay(first).with_max_delay(longest);
+    pauses.with_max_times(GROWING_MAX).build().nth(earlier).unwrap_or(longest)
+}
 
 /// When the next request may be made, by the monotonic clock.
 #[derive(Debug, Default)]
 pub struct Pause {
-    last: Duration,
+    /// Pauses since the last reset.
+    earlier: usize,
     until_ns: u64,
 }
 
 impl Pause {
     /// The next pause is the first one again.
     pub fn reset(&mut self) {
-        self.last = Duration::ZERO;
+        self.earlier = 0;
     }
 
     /// Begins a pause of twice the last one, or as long as the server has asked for.
     pub fn begin(&mut self, now_ns: u64, asked: Option<Duration>) {
         // Requests that ran side by side count as one failure.
         if self.left_ns(now_ns) == 0 {
-            self.last = (2 * self.last).clamp(FIRST, LONGEST);
+            let whole_ns = doubled(FIRST, LONGEST, self.earlier).as_nanos() as u64;
+            self.earlier = self.earlier.saturating_add(1);
             // The clocks of nodes differ, so they do not all return at once.
-            let whole_ns = self.last.as_nanos() as u64;
             self.until_ns = now_ns + whole_ns - now_ns % (whole_ns / 4);
         }
         let asked_ns = asked.unwrap_or_default().min(ASKED_MAX).as_nanos() as u64;

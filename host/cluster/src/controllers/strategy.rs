@@ -8,12 +8,12 @@ use crate::topology::strategy::{Call, Choice, State};
 use core::time::Duration;
 use std::collections::BTreeMap;
 use zepto_abi::{NodeId, PartitionId};
+use zepto_core::backoff::Backoff;
 use zepto_core::time::Nanos;
 
-/// Pause after the first failure. It doubles with each further one.
-const PAUSE_MIN: Duration = Duration::from_secs(2);
-/// Longest pause after a failure.
-const PAUSE_MAX: Duration = Duration::from_secs(300);
+/// Pauses after failures.
+const PAUSES: Backoff =
+    Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(300) };
 /// Pause after a question that was postponed.
 const POSTPONE_FOR: Duration = Duration::from_secs(1);
 /// Least time between two batches of results. For a native strategy, each takes two log entries.
@@ -146,9 +146,9 @@ impl Questions {
                 (*ask_again_ns > 0).then(|| Nanos(now.0.saturating_add(*ask_again_ns)))
             }
             Outcome::Failed { .. } => {
-                let pause = PAUSE_MIN.saturating_mul(2u32.saturating_pow(self.failures));
+                let pause = PAUSES.whole_pause(self.failures);
                 self.failures = self.failures.saturating_add(1);
-                Some(now.after(pause.min(PAUSE_MAX)))
+                Some(now.after(pause))
             }
             Outcome::Postponed => Some(now.after(POSTPONE_FOR)),
         };

@@ -17,7 +17,6 @@ pub mod secure;
 mod server;
 
 pub use client::Connection;
-pub use client::backoff::Backoff;
 pub use client::call::{CallError, NotSent, Unknown};
 pub use client::connect::ConnectError;
 pub use client::pool::Peers;

@@ -12,10 +12,10 @@ use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout};
 use zepto_cluster::topology::{Member, MemberState};
 use zepto_cluster::view::View;
+use zepto_core::backoff::Backoff;
 use zepto_core::lock::Lock;
 use zepto_core::{PartitionId, Refusal};
 use zepto_protocol::{ask, ask_living, unexpected};
-use zepto_rpc::Backoff;
 
 /// Time for a member to reach the control log. It may be waiting for a leader that is gone, while
 /// another attempt finds the new one.

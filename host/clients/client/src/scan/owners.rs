@@ -10,10 +10,10 @@ use std::sync::{Arc, Mutex};
 use tokio::time::{Instant, sleep_until, timeout_at};
 use zepto_cluster::topology::Member;
 use zepto_cluster::view::View;
+use zepto_core::backoff::Backoff;
 use zepto_core::lock::Lock;
 use zepto_core::{NodeId, PartitionId};
 use zepto_protocol::ask_living;
-use zepto_rpc::Backoff;
 
 /// Pauses while the views of a reader and an owner differ, which is usually over in a moment.
 const PAUSES: Backoff = Backoff { first: Duration::from_millis(2), longest: TRY_PAUSES.longest };

@@ -6,13 +6,14 @@
 //! that turn fails, rolls the cluster back. Any other one keeps what it has, and tries again.
 
 use crate::topology::deploys::{Answer, Deploy, DeployChange, Module, shorten};
+use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use zepto_abi::NodeId;
+use zepto_core::backoff::Backoff;
 use zepto_core::time::Nanos;
 
-/// Pause after the first failure. It doubles with each further one.
-const PAUSE_FIRST_NS: u64 = 1_000_000_000;
-const PAUSE_LONGEST_NS: u64 = 60_000_000_000;
+/// Pauses after failures.
+const PAUSES: Backoff = Backoff { first: Duration::from_secs(1), longest: Duration::from_secs(60) };
 /// Attempts to get a module before the member refuses it: its holders may be restarting.
 const FETCHES: u32 = 5;
 
@@ -181,8 +182,7 @@ impl Follower {
             Trouble::Missing(why) => (why, count >= FETCHES),
             Trouble::Refused(why) => (why, true),
         };
-        let pause = (PAUSE_FIRST_NS << (count - 1).min(8)).min(PAUSE_LONGEST_NS);
-        let retry_at = Nanos(now.0 + pause);
+        let retry_at = now.after(PAUSES.whole_pause(count - 1));
         self.failure = Some(Failure { attempt, why, is_final, count, retry_at });
     }
 

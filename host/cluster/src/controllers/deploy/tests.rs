@@ -143,7 +143,7 @@ impl World {
 
     fn settle(&mut self) -> Vec<Option<Module>> {
         for _ in 0..60 {
-            self.now.0 += PAUSE_LONGEST_NS;
+            self.now = self.now.after(PAUSES.longest);
             (0..self.nodes.len()).for_each(|node| self.step(node));
         }
         self.nodes.iter().map(|node| node.noted).collect()
@@ -247,7 +247,7 @@ fn members_agree_after_random_faults() {
         for _ in 0..200 {
             let node = below(world.nodes.len());
             let some = module(below(4) as u8);
-            world.now.0 += PAUSE_FIRST_NS / 4;
+            world.now = world.now.after(PAUSES.first / 4);
             match below(60) {
                 0..=2 => _ = world.begin(Some(some)),
                 3 => _ = world.begin(None),

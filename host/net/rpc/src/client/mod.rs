@@ -10,7 +10,6 @@
 //! * *The peer sends GOAWAY*: accepted calls are answered, all others end as `NotSent`.
 //! * *A caller drops its future*: a queued frame is withdrawn; otherwise the response is dropped.
 
-pub(crate) mod backoff;
 pub(crate) mod call;
 pub(crate) mod connect;
 pub(crate) mod pool;

@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
+use zepto_core::backoff::Backoff;
 use zepto_core::hash::mix;
 use zepto_core::limits::PEERS_MAX;
 use zepto_core::lock::Lock;
 
 use crate::client::Connection;
-use crate::client::backoff::Backoff;
 use crate::client::call::{CallError, NotSent};
 use crate::client::connect::ConnectError;
 use crate::config::Config;

@@ -24,6 +24,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use zepto_core::backoff::Backoff;
 use zepto_core::limits::REFUSING_MAX;
 use zepto_core::lock::Lock;
 
@@ -43,8 +44,8 @@ use crate::server::session::{Session, Stage};
 /// The reason for refusing peers while the server stops.
 const STOPPING: &str = "this node is stopping; try another";
 /// First and longest pause after accepting failed.
-const ACCEPT_PAUSE_MIN: Duration = Duration::from_millis(10);
-const ACCEPT_PAUSE_MAX: Duration = Duration::from_secs(1);
+const ACCEPT_PAUSES: Backoff =
+    Backoff { first: Duration::from_millis(10), longest: Duration::from_secs(1) };
 
 /// State shared by all connections of a server.
 pub(crate) struct Shared<H: Handler> {
@@ -160,7 +161,8 @@ struct AcceptLoop<H: Handler> {
 
 #[derive(Clone, Copy)]
 struct Pause {
-    length: Duration,
+    /// Failures before the one that began this pause.
+    earlier: u32,
     until: Instant,
 }
 
@@ -235,14 +237,12 @@ impl<H: Handler> AcceptLoop<H> {
             return;
         }
         self.shared.tally.accept_pauses.one();
-        let pause = match self.paused {
-            None => {
-                tracing::warn!(%error, "cannot accept connections; retrying");
-                ACCEPT_PAUSE_MIN
-            }
-            Some(last) => (last.length * 2).min(ACCEPT_PAUSE_MAX),
-        };
-        self.paused = Some(Pause { length: pause, until: Instant::now() + pause });
+        if self.paused.is_none() {
+            tracing::warn!(%error, "cannot accept connections; retrying");
+        }
+        let earlier = self.paused.map_or(0, |last| last.earlier.saturating_add(1));
+        let until = Instant::now() + ACCEPT_PAUSES.whole_pause(earlier);
+        self.paused = Some(Pause { earlier, until });
     }
 
     async fn drain(mut self, within: Duration) -> DrainReport {

@@ -242,10 +242,11 @@ impl RaftNetworkV2<Types> for Channel {
 
     fn backoff(&self) -> Option<Backoff> {
         let times = self.wire.times;
-        let doubling = core::iter::successors(Some(times.heartbeat / 4), move |pause| {
-            Some((*pause * 2).min(times.election_min))
-        });
-        Some(Backoff::new(doubling))
+        let pauses = zepto_core::backoff::Backoff {
+            first: times.heartbeat / 4,
+            longest: times.election_min,
+        };
+        Some(Backoff::new(pauses.whole_pauses()))
     }
 }
 

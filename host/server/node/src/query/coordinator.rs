@@ -9,6 +9,7 @@ use tokio::time::{Instant, timeout_at};
 use zepto_cluster::topology::Member;
 use zepto_cluster::view::{OFFLINE, View};
 use zepto_control::ControlLog;
+use zepto_core::backoff::Backoff;
 use zepto_core::{NodeId, PartitionId, Refusal};
 use zepto_protocol::message::{
     Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SeriesQuery, SubQuery,
@@ -16,9 +17,9 @@ use zepto_protocol::message::{
 use zepto_protocol::{AskError, ask_part};
 use zepto_rpc::{HandlerError, Peers};
 
-/// Pause before an owner is asked again because its view differs. It doubles up to the maximum.
-const RETRY_AFTER: Duration = Duration::from_millis(5);
-const RETRY_AFTER_MAX: Duration = Duration::from_millis(160);
+/// Pauses before an owner is asked again because its view differs.
+const RETRY_PAUSES: Backoff =
+    Backoff { first: Duration::from_millis(5), longest: Duration::from_millis(160) };
 /// Time to learn from the log what happened to an owner that failed.
 const CAUGHT_UP_WITHIN: Duration = Duration::from_millis(500);
 /// Part of the deadline that is left for sending the answer.
@@ -184,7 +185,7 @@ impl<L: ControlLog> Coordinator<L> {
     where
         F: Future<Output = Result<PartialResult, HandlerError>>,
     {
-        let mut pause = RETRY_AFTER;
+        let mut failures = 0;
         let mut refusal = None;
         loop {
             let view = self.log.state().view();
@@ -206,6 +207,7 @@ impl<L: ControlLog> Coordinator<L> {
             let is_same =
                 |target: Target| (target.owner, target.ownership) == (asked.owner, asked.ownership);
             let is_final = !view_differs && target(&self.log.state().view()).is_ok_and(is_same);
+            let pause = RETRY_PAUSES.whole_pause(failures);
             if is_final || Instant::now() + pause >= until {
                 let why = match &failure {
                     HandlerError::Refused(_, text) | HandlerError::Unknown(text) => text.clone(),
@@ -214,7 +216,7 @@ impl<L: ControlLog> Coordinator<L> {
             }
             refusal = Some(failure);
             tokio::time::sleep(pause).await;
-            pause = (2 * pause).min(RETRY_AFTER_MAX);
+            failures += 1;
         }
     }
 

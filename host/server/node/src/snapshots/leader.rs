@@ -12,6 +12,7 @@ use zepto_cluster::controllers::stall::{USUAL_MS, Watch, deadline_ms};
 use zepto_cluster::topology::snapshots::{Snapshot, SnapshotStep, Snapshots as Known, Stage};
 use zepto_cluster::topology::{Member, Placement};
 use zepto_control::{Command, ControlLog, Outcome};
+use zepto_core::backoff::Backoff;
 use zepto_core::lock::Lock;
 use zepto_protocol::message::{SnapshotAnswer, SnapshotRequest};
 use zepto_snapshot::directory::name_of;
@@ -113,7 +114,11 @@ fn due_ms<'a>(own: impl Iterator<Item = &'a Snapshot>, every_ms: u64, started_ms
         None => (started_ms, every_ms),
         Some((_, Stage::Aborted { at_ms, why })) => match veto::again_ms(why) {
             Some(again_ms) => (*at_ms, again_ms.saturating_sub(*at_ms).max(VETO_MS_MIN)),
-            None => (*at_ms, AGAIN_AFTER_MS << (own.take_while(is_open).count() - 1).min(16)),
+            None => {
+                let [first, longest] = [AGAIN_AFTER_MS, every_ms].map(Duration::from_millis);
+                let earlier = own.take_while(is_open).count() as u32 - 1;
+                (*at_ms, Backoff { first, longest }.whole_pause(earlier).as_millis() as u64)
+            }
         },
         Some((begun_ms, _)) => (begun_ms, every_ms),
     };

@@ -3,6 +3,7 @@
 use crate::config::OnFailure;
 use core::time::Duration;
 use std::collections::VecDeque;
+use zepto_core::backoff::Backoff;
 use zepto_core::time::Nanos;
 
 /// The failures of one plugin.
@@ -27,10 +28,8 @@ impl Restarts {
         if self.failures.len() >= self.policy.restarts as usize {
             return None;
         }
-        let first = self.policy.backoff_min;
-        let longest = self.policy.backoff_max;
-        let doublings = self.failures.len().min(16) as u32;
-        let pause = first.saturating_mul(1 << doublings).min(longest);
+        let pauses = Backoff { first: self.policy.backoff_min, longest: self.policy.backoff_max };
+        let pause = pauses.whole_pause(self.failures.len() as u32);
         self.failures.push_back(now);
         // 80 to 120 percent of the pause.
         let percent = 80 + random % 41;

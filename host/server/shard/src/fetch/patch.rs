@@ -19,6 +19,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use zepto_cluster::recovery::holes::Source;
 use zepto_cluster::topology::Placement;
+use zepto_core::backoff::Backoff;
 use zepto_core::defect::Defect;
 use zepto_core::fetch::{NoPage, Page};
 use zepto_core::time::Nanos;
@@ -29,8 +30,8 @@ use zepto_transport::Transport;
 
 /// The first and the longest pause between rounds. The pause doubles while the holes and the
 /// sources stay the same.
-const PAUSE_MIN: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_secs(10);
+const PAUSES: Backoff =
+    Backoff { first: Duration::from_millis(20), longest: Duration::from_secs(10) };
 
 /// The repair of one copy.
 #[derive(Default)]
@@ -61,7 +62,7 @@ struct Patching {
     /// ticks that were set aside. The next round waits until both are written.
     checkpoint: u64,
     block: u64,
-    pause: Duration,
+    doublings: u32,
     began: Nanos,
 }
 
@@ -90,13 +91,13 @@ impl Patching {
         let sources = sources(placement, me, partition, copy.base_epoch);
         let is_same = (&self.holes, &self.sources, self.base_epoch)
             == (&cold.saved.holes, &sources, copy.base_epoch);
-        if !is_same || now.since(self.began) >= self.pause {
-            let pause = if is_same { (2 * self.pause).min(PAUSE_MAX) } else { PAUSE_MIN };
+        if !is_same || now.since(self.began) >= PAUSES.whole_pause(self.doublings) {
+            let doublings = if is_same { self.doublings.saturating_add(1) } else { 0 };
             *self = Self {
                 holes: cold.saved.holes.clone(),
                 sources,
                 base_epoch: copy.base_epoch,
-                pause,
+                doublings,
                 began: now,
                 futile_rounds: if is_same && !self.may_succeed {
                     self.futile_rounds.saturating_add(1)
@@ -279,7 +280,7 @@ impl Patcher {
         self.copies.values_mut().for_each(|copy| {
             copy.futile_rounds = 0;
             copy.may_succeed = true;
-            copy.pause = PAUSE_MIN;
+            copy.doublings = 0;
         });
     }
 
@@ -300,7 +301,7 @@ impl Patcher {
             return;
         }
         let Some(view) = ledger.view() else { return };
-        self.due = now.after(PAUSE_MIN);
+        self.due = now.after(PAUSES.first);
         let mut asked = self
             .copies
             .values()

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use zepto_cluster::topology::Member;
+use zepto_core::backoff::Backoff;
 use zepto_core::limits::RPC_LANE_SLOTS;
 use zepto_core::lock::Lock;
 use zepto_core::{Incarnation, NodeId, Refusal};
@@ -25,8 +26,8 @@ use zepto_transport::{AnyTransport, Ucx, UcxError};
 /// The log line of a lane that takes a detour.
 pub const FALLS_BACK: &str = "UCX cannot carry this lane; it goes over RPC";
 /// The first and the longest pause before a probe.
-const PROBE_AFTER: Duration = Duration::from_secs(2);
-const PROBE_AFTER_MAX: Duration = Duration::from_secs(16);
+const PROBE_PAUSES: Backoff =
+    Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(16) };
 
 /// A node to open a lane at.
 #[derive(Clone)]
@@ -274,10 +275,8 @@ async fn probe(
     lane: LaneRequest,
     is_back: Weak<AtomicBool>,
 ) {
-    let mut pause = PROBE_AFTER;
-    loop {
+    for pause in PROBE_PAUSES.whole_pauses() {
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PROBE_AFTER_MAX);
         let Some((dialer, is_back)) = dialer.upgrade().zip(is_back.upgrade()) else { return };
         match dialer.attempt(&at, &lane, Wanted::Probe(lane.clone()), open_sender).await {
             Ok(Some(_)) => {

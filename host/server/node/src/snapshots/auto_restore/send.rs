@@ -15,8 +15,8 @@ use zepto_cluster::topology::auto_restores::{
     AutoRestoreStep, Outcome, Part, PartStage, shortened,
 };
 use zepto_control::ControlLog;
+use zepto_core::backoff::Backoff;
 use zepto_core::lock::Lock;
-use zepto_rpc::Backoff;
 
 /// Pauses between attempts that found no room. Each reads the files from their beginning.
 const MEMORY_PAUSES: Backoff =

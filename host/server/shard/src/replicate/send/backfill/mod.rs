@@ -14,6 +14,7 @@ use crate::fetch::{PageSize, Supply};
 use crate::replicate::send::saved::Saved;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
+use zepto_core::backoff::Backoff;
 use zepto_core::copying::{CopyProgress, CopyStage};
 use zepto_core::defect::Defect;
 use zepto_core::limits::{FILL_AGAIN_MS, FILL_AGAIN_MS_MAX, FILL_BATCH, FILL_WAITING_MAX};
@@ -209,9 +210,11 @@ impl Backfill {
             (Some(queued), _) => queued.from,
             (None, Refusal::Overloaded | Refusal::LimitReached) => {
                 let failures = self.failures.entry(partition).or_default();
-                let wait_ms = (FILL_AGAIN_MS << (*failures).min(31)).min(FILL_AGAIN_MS_MAX);
+                let [first, longest] =
+                    [FILL_AGAIN_MS, FILL_AGAIN_MS_MAX].map(Duration::from_millis);
+                let pause = Backoff { first, longest }.whole_pause(*failures);
                 *failures = failures.saturating_add(1);
-                now.after(Duration::from_millis(wait_ms))
+                now.after(pause)
             }
             (None, _) => Nanos(0),
         };
