@@ -31,10 +31,6 @@ pub fn bytes(number: u64) -> String {
 
 /// A name as one word of a command that people copy into a shell.
 pub fn shell_word(name: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:,+@".contains(c);
-    if !name.is_empty() && name.chars().all(is_plain) {
-        name.into()
-    } else {
-        format!("'{}'", name.replace('\'', r"'\''"))
-    }
+    // The only error is a zero byte, which this quoter takes.
+    shlex::Quoter::new().allow_nul(true).quote(name).unwrap_or_default().into_owned()
 }

@@ -1,10 +1,12 @@
 //! The URLs of the requests to the API server.
 
 use crate::config::Config;
-use core::fmt::Write;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// Time after which the server ends a watch, s. It must be shorter than the timeout of the request.
 const WATCH_S: u32 = 290;
+/// Everything except the characters that are safe in every part of a URL.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// The kinds of objects that list the pods behind a Service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +63,7 @@ pub fn list(config: &Config, kind: Kind, limit: u32, more: &str) -> String {
     let mut url = format!("{}&limit={limit}", collection(config, kind));
     if !more.is_empty() {
         url.push_str("&continue=");
-        encode(&mut url, more);
+        url.extend(utf8_percent_encode(more, ESCAPED));
     }
     url
 }
@@ -72,20 +74,8 @@ pub fn watch(config: &Config, kind: Kind, version: &str) -> String {
         "{}&watch=1&allowWatchBookmarks=true&timeoutSeconds={WATCH_S}&resourceVersion=",
         collection(config, kind)
     );
-    encode(&mut url, version);
+    url.extend(utf8_percent_encode(version, ESCAPED));
     url
-}
-
-/// Percent-encodes everything except the characters that are safe in every part of a URL.
-fn encode(url: &mut String, text: &str) {
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            url.push(byte.into());
-        } else {
-            // Writing to a string cannot fail.
-            let _written = write!(url, "%{byte:02X}");
-        }
-    }
 }
 
 #[cfg(test)]

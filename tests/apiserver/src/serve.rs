@@ -11,6 +11,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
+use percent_encoding::percent_decode_str;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
@@ -117,16 +118,7 @@ async fn answer(
 
 /// The decoded parameters of a URL.
 fn query(text: &str) -> Query {
-    let decode = |text: &str| {
-        let mut bytes = Vec::new();
-        let mut rest = text.as_bytes();
-        while let Some((first, behind)) = rest.split_first() {
-            let hex = (*first == b'%').then(|| core::str::from_utf8(&behind[..2]).unwrap());
-            bytes.push(hex.map_or(*first, |hex| u8::from_str_radix(hex, 16).unwrap()));
-            rest = if hex.is_some() { &behind[2..] } else { behind };
-        }
-        String::from_utf8(bytes).unwrap()
-    };
+    let decode = |text| percent_decode_str(text).decode_utf8().unwrap().into_owned();
     let pairs = text.split('&').filter_map(|pair| pair.split_once('='));
     pairs.map(|(key, value)| (decode(key), decode(value))).collect()
 }

@@ -179,8 +179,7 @@ fn expected(path: &str, document: &[u8]) -> Result<Value, &'static str> {
 }
 
 fn unhex(text: &str) -> Vec<u8> {
-    let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).expect("two digits");
-    (0..text.len()).step_by(2).map(byte).collect()
+    hex::decode(text).expect("pairs of digits")
 }
 
 /// Checks the line of `header_json.c` about a value.

@@ -50,6 +50,7 @@ impl<R: Read> Read for LineEnds<R> {
 }
 
 /// The members of a gzip file. Zeros may follow them, as tapes and some servers add them.
+/// The `MultiGzDecoder` of flate2 fails at such zeros.
 pub(super) struct Members<R>(Option<GzDecoder<R>>);
 
 impl<R: BufRead> Members<R> {

@@ -35,7 +35,7 @@ impl fmt::Display for Flag<'_> {
             Self::Named(name) | Self::On(name) => write!(f, "--{name}"),
             Self::With(name @ "time-format", form) => write!(f, "--{name} '{form}'"),
             Self::With(name @ ("ignore" | "map-fields"), value) if value.contains(' ') => {
-                write!(f, "--{name} '{}'", value.replace('\'', r"'\''"))
+                write!(f, "--{name} {}", zepto_core::text::shell_word(value))
             }
             Self::With(name, value) => write!(f, "--{name} {value}"),
             Self::Columns(all) => {

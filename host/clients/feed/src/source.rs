@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use encoding_rs_io::DecodeReaderBytes;
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use zepto_core::limits::{CSV_BUFFER_BYTES, ZSTD_WINDOW_LOG_MAX};
 
 use super::archive;
@@ -198,12 +198,12 @@ impl Source {
         if treatment == Treatment::Raw {
             return Ok(source);
         }
-        let mut magic = source.look()?;
-        source.is_utf_16 = matches!(*magic, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
-        if source.is_utf_16 {
-            source.input = Box::new(DecodeReaderBytes::new(source.input));
-            magic = source.look()?;
-        } else if is_utf_16_without_mark(&magic) {
+        source.is_utf_16 = matches!(*source.look()?, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
+        // The mark of UTF-8 is not stripped here, because stored positions count and hash it.
+        source.input =
+            Box::new(DecodeReaderBytesBuilder::new().utf8_passthru(true).build(source.input));
+        let magic = source.look()?;
+        if is_utf_16_without_mark(&magic) {
             let what = "UTF-16 text without a byte order mark";
             return Err(FeedError::Format { file: file.to_owned(), what });
         }

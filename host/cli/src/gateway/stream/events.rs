@@ -1,10 +1,11 @@
-//! The text of server-sent events, from the events of subscribers.
+//! Server-sent events, from the events of subscribers.
 //!
 //! Invariant: an id stands for exactly the ticks up to its event, and never for a position behind
 //! a gap or a deletion that was not sent before. Ticks are in no event without an id.
 
 use core::time::Duration;
 
+use axum::response::sse;
 use serde_json::json;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
@@ -25,8 +26,6 @@ pub(super) const BETWEEN_POSITIONS: &str = "~";
 const GATHER_FOR: Duration = Duration::from_millis(20);
 /// Bytes from which an event is full.
 const FULL_BYTES: usize = 64 << 10;
-/// Silence after which a comment shows both ends that the connection lives.
-const HEARTBEAT_AFTER: Duration = Duration::from_secs(15);
 /// Time between two events with a position that is too long for an id.
 const POSITION_EVERY: Duration = Duration::from_secs(5);
 /// Time for a node to say whether it still knows the key of an interrupted stream.
@@ -45,8 +44,10 @@ pub(super) struct Source {
 /// What is sent together.
 #[derive(Default)]
 struct Gathered {
-    /// Whole events, which come before the ticks.
-    notices: String,
+    /// They come before the ticks.
+    notices: Vec<sse::Event>,
+    /// Length of their texts.
+    notice_bytes: usize,
     /// JSON Lines.
     ticks: Vec<u8>,
     has_caught_up: bool,
@@ -64,8 +65,13 @@ pub(super) struct Events {
     _slot: OwnedSemaphorePermit,
 }
 
-fn notice(name: &str, text: &str) -> String {
-    format!("event: {name}\ndata: {}\n\n", json!({"text": text}))
+/// An event with a name.
+pub(super) fn named(name: &str, data: &str) -> sse::Event {
+    sse::Event::default().event(name).data(data)
+}
+
+fn notice(name: &str, text: &str) -> sse::Event {
+    named(name, &json!({"text": text}).to_string())
 }
 
 impl Events {
@@ -81,37 +87,35 @@ impl Events {
 
     /// The remarks of the opening, and an id, so that a caller who loses the connection before its
     /// first tick misses none.
-    pub(super) fn first(&mut self, remarks: &[String]) -> String {
-        let note = |remark: &String| notice("note", remark);
-        String::from_iter(remarks.iter().map(note)) + &self.with_id("event: ready\ndata: {}")
+    pub(super) fn first(&mut self, remarks: &[String]) -> Vec<sse::Event> {
+        let notes = remarks.iter().map(|remark| notice("note", remark));
+        self.with_id(notes.chain([named("ready", "{}")]).collect())
     }
 
     /// Waits for the next events. After an error, what was gathered is lost with its position, so a
     /// stream that continues gets it again.
-    pub(super) async fn next(&mut self) -> Result<String, Problem> {
+    pub(super) async fn next(&mut self) -> Result<Vec<sse::Event>, Problem> {
         let mut gathered = Gathered::default();
-        let mut until = Instant::now() + HEARTBEAT_AFTER;
-        while gathered.ticks.len() + gathered.notices.len() < FULL_BYTES
+        let (event, index) = next_of_any(&mut self.source.subscribers).await;
+        self.take(event, index, &mut gathered).await?;
+        let until = self.sent_at + GATHER_FOR;
+        while gathered.ticks.len() + gathered.notice_bytes < FULL_BYTES
             && !gathered.has_caught_up
             && let Ok((event, index)) =
                 timeout_at(until, next_of_any(&mut self.source.subscribers)).await
         {
             self.take(event, index, &mut gathered).await?;
-            until = until.min(self.sent_at + GATHER_FOR);
         }
-        let Gathered { notices: mut text, mut ticks, has_caught_up } = gathered;
+        let Gathered { notices: mut events, mut ticks, has_caught_up, .. } = gathered;
         if ticks.pop().is_some() {
             separate(&mut ticks);
-            text += &self.with_id(&format!("data: [{}]", String::from_utf8_lossy(&ticks)));
-        } else if !text.is_empty() {
-            // The last notice gets the id, before the empty line that ends it.
-            text = self.with_id(text.trim_end());
+            events
+                .push(sse::Event::default().data(format!("[{}]", String::from_utf8_lossy(&ticks))));
         }
-        if has_caught_up {
-            text += "event: caught_up\ndata: {}\n\n";
-        }
+        let mut events = self.with_id(events);
+        events.extend(has_caught_up.then(|| named("caught_up", "{}")));
         self.sent_at = Instant::now();
-        Ok(if text.is_empty() { ":\n\n".to_owned() } else { text })
+        Ok(events)
     }
 
     async fn take(
@@ -122,7 +126,10 @@ impl Events {
     ) -> Result<(), Failure> {
         let Source { client, patient, subscribers, printer } = &mut self.source;
         let failed = |error: ClientError| Failure::from(&error);
-        let mut tell = |name: &str, text: &str| gathered.notices += &notice(name, text);
+        let mut tell = |name: &str, text: &str| {
+            gathered.notices.push(notice(name, text));
+            gathered.notice_bytes += text.len();
+        };
         match event {
             Event::Ticks => {
                 let ticks = subscribers[index].ticks();
@@ -160,19 +167,20 @@ impl Events {
         Ok(())
     }
 
-    /// Ends an event with the id of the current position.
-    fn with_id(&mut self, event: &str) -> String {
+    /// Gives the last of the events the id of the current position.
+    fn with_id(&mut self, mut events: Vec<sse::Event>) -> Vec<sse::Event> {
+        let Some(last) = events.pop() else { return events };
         let positions = self.source.subscribers.iter().map(|it| it.position().to_string());
         // The subscribers take turns, but a position that keeps its order changes less.
         let mut positions = Vec::from_iter(positions);
         positions.sort_unstable();
         let position = positions.join(BETWEEN_POSITIONS);
         let id = self.issuer.id(&position);
-        let mut text = format!("{event}\nid: {id}\n\n");
+        events.push(last.id(&id));
         if id != position && self.position_due <= Instant::now() {
             self.position_due = Instant::now() + POSITION_EVERY;
-            text += &format!("event: position\ndata: {position}\n\n");
+            events.push(named("position", &position));
         }
-        text
+        events
     }
 }

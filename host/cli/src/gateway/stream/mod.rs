@@ -6,9 +6,9 @@ mod ids;
 use core::time::Duration;
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::http::header::{ACCEPT, CONTENT_TYPE};
+use axum::http::header::ACCEPT;
 use axum::http::{HeaderMap, HeaderName, StatusCode};
+use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
 use zepto_client::subscriber::Position;
@@ -24,7 +24,7 @@ use super::sessions::Login;
 use crate::printer::{Style, TickPrinter};
 use crate::watch::WatchArgs;
 use crate::watch::watched::Watched;
-use events::{BETWEEN_POSITIONS, Events, Source};
+use events::{BETWEEN_POSITIONS, Events, Source, named};
 pub(super) use ids::Ids;
 use ids::Issuer;
 
@@ -32,13 +32,15 @@ const EVENTS: &str = "text/event-stream";
 /// Time for which a stream waits for the name of a new symbol, or for new fields, while no node
 /// answers.
 const NAMES_WITHIN: Duration = Duration::from_mins(5);
+/// Silence after which a comment shows both ends that the connection lives.
+const HEARTBEAT_AFTER: Duration = Duration::from_secs(15);
 /// Tells nginx to pass each event on at once.
 const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 /// Time for the last event of a stream that fails to leave, before its response breaks.
 const LAST_EVENT_WITHIN: Duration = Duration::from_millis(100);
 
-fn failure_event(problem: &Problem) -> String {
-    format!("event: failure\ndata: {}\n\n", problem.json())
+fn failure_event(problem: &Problem) -> Event {
+    named("failure", &problem.json().to_string())
 }
 
 /// A browser gives a stream up after any status but 200. So it gets a failure that may pass as an
@@ -48,7 +50,7 @@ pub(super) fn for_browser(problem: Problem, request: &HeaderMap) -> Result<Respo
     if !is_browser || problem.status != StatusCode::SERVICE_UNAVAILABLE {
         return Err(problem);
     }
-    Ok(([(CONTENT_TYPE, EVENTS)], failure_event(&problem)).into_response())
+    Ok(Sse::new(stream::iter([Ok::<_, Problem>(failure_event(&problem))])).into_response())
 }
 
 /// The response of a stream.
@@ -93,23 +95,23 @@ pub(super) async fn open(
     });
     // A failure is an event, and then breaks the response.
     let later = later.flat_map(move |next| {
-        let (text, problem) = match next {
-            Ok(text) => (text, None),
+        let (events, problem) = match next {
+            Ok(events) => (events, None),
             Err(problem) => {
                 broken.inc();
-                (failure_event(&problem), Some(problem))
+                (vec![failure_event(&problem)], Some(problem))
             }
         };
-        stream::iter([Ok(text)]).chain(stream::iter(problem).then(|problem| async {
+        stream::iter(events).map(Ok).chain(stream::iter(problem).then(|problem| async {
             tokio::time::sleep(LAST_EVENT_WITHIN).await;
             Err(problem)
         }))
     });
     let mut stop = gateway.stop.subscribe();
     let stopped = async move { drop(stop.wait_for(|is_stopped| *is_stopped).await) };
-    let all = stream::iter([Ok::<_, Problem>(first)]).chain(later).take_until(stopped);
-    let headers = [(CONTENT_TYPE, EVENTS), (BUFFERING, "no")];
-    Ok((headers, Body::from_stream(all)).into_response())
+    let all = stream::iter(first).map(Ok::<_, Problem>).chain(later).take_until(stopped);
+    let events = Sse::new(all).keep_alive(KeepAlive::new().interval(HEARTBEAT_AFTER));
+    Ok(([(BUFFERING, "no")], events).into_response())
 }
 
 /// The positions from which a request continues; none for a new stream. The header comes first,

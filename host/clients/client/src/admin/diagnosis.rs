@@ -104,7 +104,7 @@ impl Problem {
                 format!(
                     "only if they are lost for good, let this node decide alone with `zepto-host \
                      recover --without {}`",
-                    shell_word(&missing.join(","))
+                    Vec::from_iter(missing.iter().map(|name| shell_word(name))).join(",")
                 ),
                 "then see in `zepto-host status` what their loss has cost".to_owned(),
             ]));

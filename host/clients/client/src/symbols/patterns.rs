@@ -3,6 +3,7 @@
 use crate::query::Series;
 use crate::scan::{Selection, Symbols};
 use crate::{Client, ClientError};
+use wildmatch::WildMatch;
 
 /// What a word that ends with `*` means.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,7 +44,8 @@ impl Client {
     pub async fn match_symbols(&self, pattern: &str) -> Result<Vec<(u32, String)>, ClientError> {
         let prefix = pattern.split(['*', '?']).next().unwrap_or_default();
         let mut symbols = self.list_symbols(prefix).await?;
-        symbols.retain(|(_, name)| matches(pattern, name));
+        let pattern = WildMatch::new(pattern);
+        symbols.retain(|(_, name)| pattern.matches(name));
         Ok(symbols)
     }
 
@@ -140,42 +142,17 @@ fn parts(words: &[String], literal: &[String]) -> Vec<Symbols> {
     named.into_iter().chain(prefixes.into_iter().map(of)).collect()
 }
 
-/// Whether the whole name matches. After a mismatch, only the last `*` takes one more character, so
-/// the time is at most the product of the lengths.
-fn matches(pattern: &str, name: &str) -> bool {
-    let mut pattern = pattern.chars();
-    let mut name = name.chars();
-    let mut star = None;
-    loop {
-        let wanted = pattern.next();
-        if wanted == Some('*') {
-            star = Some((pattern.clone(), name.clone()));
-            continue;
-        }
-        match (wanted, name.next(), &mut star) {
-            (None, None, _) => return true,
-            (Some(wanted), Some(found), _) if wanted == '?' || wanted == found => {}
-            (_, Some(_), Some((after, rest))) => {
-                rest.next();
-                pattern = after.clone();
-                name = rest.clone();
-            }
-            _ => return false,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::matches;
+    use super::WildMatch;
 
     #[test]
     fn pattern_matches_the_whole_name() {
         for pattern in ["*", "a\u{20ac}bab", "a?bab", "*ab", "a*b", "**b*?", "a\u{20ac}bab*"] {
-            assert!(matches(pattern, "a\u{20ac}bab"), "{pattern}");
+            assert!(WildMatch::new(pattern).matches("a\u{20ac}bab"), "{pattern}");
         }
         for pattern in ["", "a", "A*", "*a", "a???bab", "*ab?", "*c*"] {
-            assert!(!matches(pattern, "a\u{20ac}bab"), "{pattern}");
+            assert!(!WildMatch::new(pattern).matches("a\u{20ac}bab"), "{pattern}");
         }
     }
 }

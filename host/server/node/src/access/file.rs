@@ -165,8 +165,7 @@ impl Entry {
     /// Gives the identity a new key, and returns it. The entry keeps only its hash.
     pub fn add_key(&mut self) -> String {
         let text = format!("{:032x}{:032x}", random_128(), random_128());
-        self.keys
-            .insert(0, Key::new(text.as_bytes()).hash().map(|it| format!("{it:02x}")).concat());
+        self.keys.insert(0, hex::encode(Key::new(text.as_bytes()).hash()));
         text
     }
 

@@ -1,5 +1,7 @@
 //! Asks name servers for records: those of /etc/resolv.conf with its search domains, or the one of
 //! a grant. A part of an answer is never returned.
+//!
+//! `hickory-resolver` would add 39 crates to the first build, among them the tables of ICU.
 
 use super::{Failed, Found, read_setting};
 use crate::grant::DnsGrant;

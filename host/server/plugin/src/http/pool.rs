@@ -1,4 +1,7 @@
 //! Connections that wait for their next request.
+//!
+//! The client of `hyper-util` cannot replace this: it detaches its connections, so a server that
+//! stops reading keeps a socket beyond the deadline, and beyond a plugin's limit of requests.
 
 use super::body::Body;
 use super::connection::{Connection, Server};

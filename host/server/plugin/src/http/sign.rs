@@ -1,4 +1,6 @@
 //! Signs a request with Signature Version 4 of AWS.
+//!
+//! `aws-sigv4` would add twelve crates to the first build, for the sake of a hundred lines.
 
 use super::error::HeaderError;
 use crate::grant::{Credentials, SigningGrant, Target};
@@ -41,7 +43,7 @@ pub(super) fn sign(
         Ok::<_, HeaderError>(value)
     };
     let origin = &request.target.origin;
-    let body = hex(request.body.as_ref());
+    let body = hex::encode(request.body);
     let time = request.time.strftime("%Y%m%dT%H%M%SZ").to_string();
     // Proxies remove the default port, and the signature would not match any more.
     let authority = origin.authority();
@@ -65,7 +67,7 @@ pub(super) fn sign(
 
     let day = request.time.strftime("%Y%m%d");
     let scope = format!("{day}/{}/{}/aws4_request", grant.region, grant.service);
-    let hash = hex(digest(&SHA256, canonical.as_bytes()).as_ref());
+    let hash = hex::encode(digest(&SHA256, canonical.as_bytes()));
     let text = format!("{ALGORITHM}\n{time}\n{scope}\n{hash}");
     // Each part of the scope makes the next key, and the last key signs the text.
     let chain = scope.split('/').chain([text.as_str()]);
@@ -73,7 +75,7 @@ pub(super) fn sign(
         hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec()
     });
     let id = &key.id;
-    let signature = hex(&signature);
+    let signature = hex::encode(signature);
     let authorization = format!(
         "{ALGORITHM} Credential={id}/{scope}, SignedHeaders={names}, Signature={signature}"
     );
@@ -107,10 +109,6 @@ fn canonical_query(path_and_query: &str) -> String {
     let mut pairs: Vec<_> = pairs.map(|(key, value)| (escaped(key), escaped(value))).collect();
     pairs.sort();
     pairs.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join("&")
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

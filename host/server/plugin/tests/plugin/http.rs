@@ -6,7 +6,7 @@
 use core::time::Duration;
 use std::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -45,6 +45,7 @@ struct Ask {
     port: u16,
     scheme: &'static str,
     headers: Vec<(&'static str, &'static str)>,
+    body: Vec<u8>,
     grants: Vec<String>,
     timeout_ms: u32,
     max_body: u32,
@@ -58,6 +59,7 @@ impl Ask {
             port,
             scheme: "http",
             headers: Vec::new(),
+            body: Vec::new(),
             grants: Vec::new(),
             timeout_ms: 10_000,
             max_body: 0,
@@ -76,6 +78,7 @@ impl Ask {
             method: "GET",
             url: &url,
             headers: self.headers,
+            body: &self.body,
             timeout_ms: self.timeout_ms,
             max_body: self.max_body,
             is_stream: self.is_stream,
@@ -214,6 +217,26 @@ async fn bad_servers_cause_errors_in_time() {
     let tls = Ask { scheme: "https", ..Ask::of(port) }.part().await;
     assert_eq!((tls.code, tls.status), (0, PluginStatus::Io));
     rude.await.unwrap();
+}
+
+/// Otherwise the limit of a plugin's requests would not limit its sockets.
+#[tokio::test]
+async fn socket_ends_with_its_request_although_the_server_does_not_read() {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_recv_buffer_size(4096).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let listener = socket.listen(1).unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let part = Ask { body: vec![0; 8 << 20], timeout_ms: 1_000, ..Ask::of(port) }.part().await;
+    assert_eq!(part.status, PluginStatus::Timeout);
+    let (mut stream, _) = timeout(DEADLINE, listener.accept()).await.unwrap().unwrap();
+    // Only a closed socket answers with a reset.
+    let reset = async {
+        while stream.write_all(b"H").await.is_ok() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(DEADLINE, reset).await.expect("the socket is still open");
 }
 
 #[tokio::test]

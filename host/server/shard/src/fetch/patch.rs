@@ -62,6 +62,7 @@ struct Patching {
     /// ticks that were set aside. The next round waits until both are written.
     checkpoint: u64,
     block: u64,
+    /// How often the pause between rounds has doubled.
     doublings: u32,
     began: Nanos,
 }

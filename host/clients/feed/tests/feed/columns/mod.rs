@@ -17,6 +17,7 @@ mod files;
 mod json;
 mod json_books;
 mod markets;
+mod marks;
 mod meaning;
 mod order;
 mod parquet;
