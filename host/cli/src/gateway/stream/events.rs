@@ -109,8 +109,8 @@ impl Events {
         let Gathered { notices: mut events, mut ticks, has_caught_up, .. } = gathered;
         if ticks.pop().is_some() {
             separate(&mut ticks);
-            events
-                .push(sse::Event::default().data(format!("[{}]", String::from_utf8_lossy(&ticks))));
+            let list = format!("[{}]", String::from_utf8_lossy(&ticks));
+            events.push(sse::Event::default().data(list));
         }
         let mut events = self.with_id(events);
         events.extend(has_caught_up.then(|| named("caught_up", "{}")));

@@ -40,7 +40,7 @@ const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 const LAST_EVENT_WITHIN: Duration = Duration::from_millis(100);
 
 fn failure_event(problem: &Problem) -> Event {
-    named("failure", &problem.json().to_string())
+    named("failure", &problem.json())
 }
 
 /// A browser gives a stream up after any status but 200. So it gets a failure that may pass as an
