@@ -44,7 +44,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: gateway
-          image: zepto:0.3.0
+          image: zepto:0.4.0
           command: ["zepto-host"]
           args:
             - gateway

@@ -119,7 +119,7 @@ spec:
               app.kubernetes.io/name: zepto
       containers:
         - name: zepto
-          image: zepto:0.3.0
+          image: zepto:0.4.0
           command: ["zepto-host"]
           args:
             # With the host network, the host name is that of the machine.
