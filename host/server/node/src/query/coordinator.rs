@@ -144,7 +144,7 @@ impl<L: ControlLog> Coordinator<L> {
             // In the newest view, the missing partitions may have other owners.
             let view = self.log.state().view();
             let unanswered = gathered.missing(&view);
-            let is_late = Instant::now() + RETRY_AFTER >= until;
+            let is_late = Instant::now() + RETRY_PAUSES.first >= until;
             let why = |owner| {
                 failed.remove(owner).or_else(|| is_late.then(|| still_moving(&view, *owner)))
             };
