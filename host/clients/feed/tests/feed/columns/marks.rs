@@ -32,10 +32,10 @@ fn continues(name: &str, content: fn(u64) -> Vec<u8>, first_row: u64, position: 
         assert_eq!(path.furthest(&options, &[position]).expect("positions"), [found]);
 
         let mut feed = feed::open(&path, &options).expect("a feed");
-        assert_eq!(feed.next_batch(&mut Vec::new(), FED as usize).expect("a batch"), FED as usize);
-        assert_eq!(feed.position(), Some(position));
-        let rest = rows(&mut *feed).expect("rows");
-        assert!(rest.iter().map(|row| row.event_time_ns - TIME_NS).eq(FED + 1..=count));
+        // A feed continues by passing over the number of rows that is stored with the position.
+        let all = rows(&mut *feed).expect("rows");
+        assert!(all.iter().map(|row| row.event_time_ns - TIME_NS).eq(1..=count));
+        assert_eq!(feed.position() == Some(position), count == FED);
     }
 }
 
