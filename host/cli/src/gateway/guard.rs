@@ -84,8 +84,9 @@ impl Guard {
 
     /// Tells a browser what a page may do with a response.
     pub(super) fn mark(&self, origin: Option<HeaderValue>, response: &mut HeaderMap) {
+        // It replaces the weaker value that a stream of events comes with.
+        response.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
         let always = [
-            (CACHE_CONTROL, "no-store"),
             (RESOURCE_POLICY, "same-origin"),
             (VARY, "Origin"),
             (X_CONTENT_TYPE_OPTIONS, "nosniff"),
