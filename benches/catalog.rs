@@ -14,7 +14,7 @@ use std::{env, fs};
 use zepto_core::hash::partition_of;
 use zepto_core::time::Nanos;
 use zepto_core::{Epoch, Incarnation, PartitionId, Tick, slot};
-use zepto_journal::{Folder, Format, Found, Grain, Journal, Parts, Record, Setup};
+use zepto_journal::{Folder, Found, Grain, Journal, Parts, Record, Setup};
 use zepto_store::{Retention, Store, StoreConfig};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
@@ -42,8 +42,10 @@ impl Node {
         let config = StoreConfig { partition_bits: BITS, bytes_max: 8 << 30, retention };
         let (mut store, _) = zepto_store::open(config)?;
         let recovered = found.replay(0, 1, &mut store, 0)?;
-        store.keep_history();
-        store.evict_beyond(0);
+        if grain != SMALL_FILES {
+            store.keep_history();
+            store.evict_beyond(0);
+        }
         let setup = Setup {
             cluster: 1,
             bits: BITS,
@@ -53,7 +55,6 @@ impl Node {
             reserve: 0,
             history_bytes_max: u64::MAX,
             scrub_bytes_per_s: 1,
-            format: Format::Two,
             grain,
             names: Arc::new(|symbol| format!("S{symbol}")),
         };
@@ -122,9 +123,8 @@ fn generate(folder: &Path, billions: u64) -> Result<()> {
     node.checkpoint()?;
     node.journal.close()?;
     drop(node);
-    // Only now the catalog becomes a log, so that its files have the usual size.
+    // Only now the history begins, so that the files of its catalog have the usual size.
     let mut node = Node::start(folder, 2, Grain::default())?;
-    node.journal.allow_catalog_log();
     node.checkpoint()?;
     node.journal.close()?;
     let files = fs::read_dir(folder)?.count();

@@ -22,9 +22,7 @@ use zepto_core::limits::PRODUCERS_PER_SHARD_MAX;
 use zepto_core::slot::{Control, slot_of};
 use zepto_core::time::Nanos;
 use zepto_core::{Epoch, Incarnation, Kind, NodeId, PartitionId, ProducerId, Tick};
-use zepto_journal::{
-    Folder, Format, Found, Grain, Journal, Parts, Record, Recovered, Setup, Writer,
-};
+use zepto_journal::{Folder, Found, Grain, Journal, Parts, Record, Recovered, Setup, Writer};
 use zepto_market::word::{self, mark, side};
 use zepto_market::{Arrival, Follower};
 use zepto_protocol::lane::{accept_lane, open_rpc_lane};
@@ -173,13 +171,11 @@ fn journal(folder: &Path, store: &mut Store) -> Parts {
         reserve: 0,
         history_bytes_max: u64::MAX,
         scrub_bytes_per_s: 16 << 20,
-        format: Format::Two,
         grain: <_>::default(),
         names,
     };
     let opened = Journal::open(&found, &setup, vec![Recovered::default()]);
     let (journal, mut parts) = opened.expect("a journal");
-    journal.allow_catalog_log();
     let mut parts = parts.remove(0);
     parts.complete(store).expect("a checkpoint");
     parts

@@ -1,6 +1,6 @@
 //! Describes a [`Site`] before it runs, as in `Site::small(3).with_disks().started()`.
 
-use super::{Site, binary, system};
+use super::Site;
 
 impl Site {
     /// A cluster with few partitions that detects a failure within seconds. It does not run yet.
@@ -39,13 +39,6 @@ impl Site {
     pub fn started(mut self) -> Self {
         self.found();
         self.wait_calm();
-        // A cluster is founded with an earlier version, and tests need the files of the newest.
-        let folder = self.path().join("a/journal");
-        if self.program == binary::path() && folder.exists() {
-            self.until("the first checkpoints have format 2", |_| {
-                system::entries(&folder).iter().all(|name| !name.ends_with(".log")).then_some(())
-            });
-        }
         self
     }
 }

@@ -44,9 +44,9 @@ fn bytes_of_checkpoint(slices: u64, options: Options) -> usize {
 
 #[test]
 fn checkpoint_of_a_long_history_writes_a_small_part_of_its_catalog() {
-    let whole = bytes_of_checkpoint(1_000, Options { allows_catalog_log: false, ..small_slices() });
+    let whole = bytes_of_checkpoint(1_000, Options { hot_bytes: None, ..small_slices() });
     let edits = bytes_of_checkpoint(1_000, small_slices());
-    assert!(edits * 20 < whole, "{edits} bytes, and {whole} in the earlier format");
+    assert!(edits * 20 < whole, "{edits} bytes, and {whole} for a whole catalog");
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! A node is killed in each call to its disk, with and without a power cut. Every copy must come
-//! back in a state that it has had, and in none before the last one that was confirmed. The
-//! journal begins in format 1, and is converted. Every second run has a history instead, which gets
-//! a log for its catalog.
+//! back in a state that it has had, and in none before the last one that was confirmed. Every
+//! second run has a history.
 //!
 //! `ZEPTO_JOURNAL_SEEDS` is the number of runs whose calls are tried (2 by default).
 
@@ -11,7 +10,7 @@ use std::sync::Arc;
 use zepto_cluster::topology::journals::Condition;
 use zepto_core::PartitionId;
 use zepto_core::time::Nanos;
-use zepto_journal::{Format, Grain};
+use zepto_journal::Grain;
 use zepto_sim::journals::disk::{Mishap, SimDisk};
 use zepto_sim::rng::Rng;
 
@@ -89,9 +88,7 @@ fn run(disk: &SimDisk, rng: &mut Rng, has_history: bool) -> Histories {
     for (incarnation, shards) in (1..).zip(SHARDS) {
         let grain = Grain { chunk: 4, span: *rng.pick(&[4, 64, 512]) };
         let options = Options {
-            format: if has_history { Format::Two } else { Format::One },
             hot_bytes: has_history.then_some(0),
-            allows_catalog_log: false,
             grain,
             interval: 512,
             ..Options::default()
@@ -103,11 +100,7 @@ fn run(disk: &SimDisk, rng: &mut Rng, has_history: bool) -> Histories {
         let mut node = started.expect("a good disk");
         check(&mut node, &histories, false, "after an orderly kill");
         histories = partitions().map(|id| (id, begin(node.holding(id)))).collect();
-        for number in (0..ROUNDS).take_while(|_| !disk.is_halted()) {
-            if number == ROUNDS / 2 {
-                node.journal.convert(Format::Two);
-                node.journal.allow_catalog_log();
-            }
+        for _ in (0..ROUNDS).take_while(|_| !disk.is_halted()) {
             round(&mut node, &mut histories, rng);
         }
         assert!(disk.is_halted() || node.journal.failure().is_none());

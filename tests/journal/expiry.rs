@@ -75,8 +75,8 @@ fn deleted_ticks_stay_in_their_file_and_count_as_dead_bytes() {
 }
 
 #[test]
-fn earlier_format_writes_a_file_with_deleted_ticks_again() {
-    let (disk, mut node) = with_days(200, Options { allows_catalog_log: false, ..evicting() });
+fn journal_without_history_writes_a_file_with_deleted_ticks_again() {
+    let (disk, mut node) = with_days(200, Options::default());
     assert!(written_by(&disk, || delete(&mut node, 1_000..=1_039)) > 0);
     assert_eq!(node.journal.disk_use(|_| true).dead, 0);
 }

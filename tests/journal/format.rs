@@ -3,7 +3,7 @@
 //! such folder, which `ZEPTO_GOLDEN=write` fills.
 
 use crate::history::{evicting, reader, trades};
-use crate::node::{Change, Node, Options, flip, partitions};
+use crate::node::{Change, Node, flip, partitions};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use zepto_cluster::topology::journals::{Condition, IncarnationRecord};
 use zepto_core::time::Nanos;
 use zepto_core::{Epoch, Incarnation, PartitionId, Tick};
-use zepto_journal::{CopyState, Disk, Folder, Format, Record};
+use zepto_journal::{CopyState, Disk, Folder, Record};
 use zepto_sim::journals::disk::{Mishap, SimDisk};
 use zepto_sim::rng::Rng;
 use zepto_store::ReadError;
@@ -33,11 +33,11 @@ const AFTER_CHECKPOINT: [&[Change]; 4] = [
     &[Change::Close, Change::Open, Change::Ticks(2, 1)],
 ];
 
-fn golden(format: Format) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("journal/format-{}", format as u8))
+pub fn golden(format: u8) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("journal/format-{format}"))
 }
 
-fn files(folder: &Path) -> BTreeMap<String, Vec<u8>> {
+pub fn files(folder: &Path) -> BTreeMap<String, Vec<u8>> {
     let entries = folder.read_dir().expect("a folder").map(|entry| entry.expect("an entry"));
     let read = |entry: fs::DirEntry| {
         (entry.file_name().display().to_string(), fs::read(entry.path()).expect("a file"))
@@ -45,10 +45,9 @@ fn files(folder: &Path) -> BTreeMap<String, Vec<u8>> {
     entries.map(read).collect()
 }
 
-/// Writes the journal of `format-1/` again.
-fn write(disk: impl Disk + 'static, format: Format) -> Node {
-    let options = Options { format, ..Options::default() };
-    let mut node = Node::start_with(Arc::new(disk), 1, 0, 1, options).expect("an empty folder");
+/// Makes the changes with which `format-1/` was written.
+fn write(disk: impl Disk + 'static) -> Node {
+    let mut node = Node::start(Arc::new(disk), 1, 0, 1).expect("an empty folder");
     for (all, is_saved) in [(BEFORE_CHECKPOINT, true), (AFTER_CHECKPOINT, false)] {
         for (partition, changes) in partitions().zip(all) {
             changes.iter().for_each(|change| node.change(partition, *change));
@@ -67,10 +66,10 @@ fn write(disk: impl Disk + 'static, format: Format) -> Node {
 #[test]
 fn journal_of_format_1_is_replayed_to_the_same_ticks() {
     let folder = tempfile::tempdir().unwrap();
-    let mut written = write(Folder::new(folder.path()), Format::One);
+    let mut written = write(Folder::new(folder.path()));
     for shards in [1, 2] {
         let copy = tempfile::tempdir().unwrap();
-        for (name, bytes) in files(&golden(Format::One)) {
+        for (name, bytes) in files(&golden(1)) {
             fs::write(copy.path().join(name), bytes).unwrap();
         }
         let mut node = Node::start(Arc::new(Folder::new(copy.path())), 2, 1, shards).unwrap();
@@ -88,26 +87,9 @@ fn journal_of_format_1_is_replayed_to_the_same_ticks() {
     }
 }
 
-/// Another release of the Parquet library may write other bytes, whose checksum is in the manifest.
-#[test]
-fn bytes_of_root_positions_blocks_and_records_have_not_changed() {
-    let folder = tempfile::tempdir().unwrap();
-    write(Folder::new(folder.path()), Format::One);
-    let [written, golden] = [folder.path(), &golden(Format::One)].map(|folder| {
-        let mut files = files(folder);
-        let is_free = |name: &str| name.ends_with(".parquet") || name.ends_with(".manifest");
-        files.iter_mut().filter(|(name, _)| is_free(name)).for_each(|(_, bytes)| bytes.clear());
-        // The identities after the positions differ from folder to folder.
-        files.get_mut("1-0.position").unwrap().truncate(528);
-        files
-    });
-    assert_eq!(written, golden);
-}
-
 #[test]
 fn log_of_format_1_has_every_kind_of_record() {
-    let (_, log) =
-        files(&golden(Format::One)).into_iter().find(|(name, _)| name.ends_with(".log")).unwrap();
+    let (_, log) = files(&golden(1)).into_iter().find(|(name, _)| name.ends_with(".log")).unwrap();
     let words: Vec<u64> = log.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word)).collect();
     let mut rest = &words[..];
     let mut kinds = BTreeSet::new();
@@ -125,7 +107,7 @@ fn log_of_format_1_has_every_kind_of_record() {
 fn write_format_2() -> (SimDisk, Node) {
     let disk = SimDisk::new(Rng::new(1));
     let first = PartitionId(0);
-    write(disk.clone(), Format::Two);
+    write(disk.clone());
     flip(&disk, "1-0-000000.ticks", 30);
     let mut node = Node::next(&disk, 2);
     node.work();
@@ -144,7 +126,7 @@ fn write_format_2() -> (SimDisk, Node) {
 #[test]
 fn journal_of_format_2_keeps_its_bytes_and_its_ticks() {
     let (disk, mut written) = write_format_2();
-    let folder = golden(Format::Two);
+    let folder = golden(2);
     assert_golden(&disk, &folder);
     assert!(folder.join("1-0-000001.ticks").exists(), "the file with deleted ticks");
     for shards in [1, 2] {
@@ -165,22 +147,21 @@ fn assert_golden(disk: &SimDisk, folder: &Path) {
 }
 
 #[test]
-fn journal_with_history_keeps_its_bytes_and_its_ticks() {
-    let (disk, mut node) = Node::first(Options { allows_catalog_log: false, ..evicting() });
-    let first = PartitionId(0);
-    let late = Vec::from_iter(trades(0..50).into_iter().rev());
-    node.append(first, &late);
-    node.checkpoint();
-    let (name, _) = crate::node::files(&disk, ".ticks").pop_first().unwrap();
-    flip(&disk, &name, 30);
-    node.journal.scrub(zepto_journal::Pace::Fast);
-    (0..2).for_each(|_| node.work());
-    node.journal.close().unwrap();
-    let folder = golden(Format::Two).with_file_name("format-3");
-    assert_golden(&disk, &folder);
-    assert_eq!(files(&folder)["1-0.manifest"][8], 3, "earlier programs refuse this format");
-    let mut next = Node::next(&disk, 2);
-    let store = reader(&mut next);
+fn journal_of_format_3_keeps_its_ticks_and_gets_format_4() {
+    let disk = SimDisk::new(Rng::new(1));
+    disk.put_back(files(&golden(3)));
+    for (incarnation, format) in [(2, 3), (3, 4)] {
+        assert_eq!(disk.backup()["1-0.manifest"][8], format);
+        let mut node = Node::next(&disk, incarnation);
+        check_format_3(&mut node);
+        node.checkpoint();
+    }
+}
+
+/// That journal got 50 trades, the latest first, and a scrub has found its first chunk damaged.
+fn check_format_3(next: &mut Node) {
+    let late = trades(0..50);
+    let store = reader(next);
     let rows = |tick: &Tick| {
         let times = TimeRange { from_ns: tick.event_time_ns, to_ns: tick.event_time_ns + 1 };
         match store.range(0, tick.symbol, times, None, 9) {
@@ -196,7 +177,7 @@ fn journal_with_history_keeps_its_bytes_and_its_ticks() {
 fn journal_with_a_catalog_log_keeps_its_bytes_and_its_ticks() {
     let (disk, mut node) = crate::catalog::running();
     node.journal.close().unwrap();
-    let folder = golden(Format::Two).with_file_name("format-4");
+    let folder = golden(4);
     assert_golden(&disk, &folder);
     assert_eq!(files(&folder)["1-0.manifest"][8], 4, "earlier programs refuse this format");
     assert_eq!(Node::next(&disk, 2).holdings(), node.holdings());

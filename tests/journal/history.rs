@@ -210,9 +210,7 @@ fn nobody_sees_the_border() {
         let grain = Grain { chunk: *rng.pick(&[4, 16]), span: *rng.pick(&[64, 1024]) };
         let options =
             Options { grain, hot_bytes: Some(*rng.pick(&[0, 0, 30_000])), ..Options::default() };
-        // Half of the histories have the earlier format, until they restart.
-        let (disk, mut cold) =
-            Node::first(Options { allows_catalog_log: seed % 2 == 0, ..options });
+        let (disk, mut cold) = Node::first(options);
         let (_, mut hot) = Node::first(Options::default());
         let late_ppm = *rng.pick(&[0, 10_000, 900_000]);
         for step in 2..70 {

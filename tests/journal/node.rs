@@ -8,7 +8,7 @@ use zepto_core::kinds::KindSet;
 use zepto_core::slot::{self, Expired};
 use zepto_core::time::Nanos;
 use zepto_core::{Epoch, Incarnation, PartitionId, ProducerId, Tick, hash};
-use zepto_journal::{Disk, Format, Found, Grain, Journal, JournalError, Parts, Record, Setup};
+use zepto_journal::{Disk, Found, Grain, Journal, JournalError, Parts, Record, Setup};
 use zepto_sim::feeder::{symbols, tick_of};
 use zepto_sim::journals::disk::{Backup, SimDisk};
 use zepto_sim::oracle::Content;
@@ -57,26 +57,16 @@ pub struct Holding {
 pub struct Options {
     /// That of each shard.
     pub retention: Retention,
-    pub format: Format,
     pub grain: Grain,
     pub interval: u64,
     /// With history: the bytes that each shard keeps in memory.
     pub hot_bytes: Option<u64>,
-    /// Whether a history may have format 4.
-    pub allows_catalog_log: bool,
 }
 
 impl Default for Options {
     fn default() -> Self {
         let grain = Grain { chunk: 8, span: 512 };
-        Self {
-            retention: Retention::default(),
-            format: Format::Two,
-            grain,
-            interval: 1 << 20,
-            hot_bytes: None,
-            allows_catalog_log: true,
-        }
+        Self { retention: Retention::default(), grain, interval: 1 << 20, hot_bytes: None }
     }
 }
 
@@ -143,7 +133,7 @@ impl Node {
         incarnation: u64,
         boots: u64,
         shards: u16,
-        Options { retention, format, grain, interval, hot_bytes, allows_catalog_log }: Options,
+        Options { retention, grain, interval, hot_bytes }: Options,
     ) -> Result<Self, JournalError> {
         let found = Found::read(disk, "a", &boots.to_string())?;
         let config = StoreConfig { partition_bits: BITS, bytes_max: 64 << 20, retention };
@@ -159,12 +149,11 @@ impl Node {
             stores.push((store, reader));
         }
         let setup = Setup {
-            cluster: 7,
+            cluster: found.cluster().map_or(7, |(cluster, _)| cluster),
             bits: BITS,
             node: "a".into(),
             incarnation: Incarnation(incarnation),
             interval,
-            format,
             grain,
             reserve: 0,
             history_bytes_max: u64::MAX,
@@ -172,9 +161,6 @@ impl Node {
             names: Arc::new(|symbol| format!("S{symbol}")),
         };
         let (journal, parts) = Journal::open(&found, &setup, recovered)?;
-        if allows_catalog_log {
-            journal.allow_catalog_log();
-        }
         let shards = stores.into_iter().zip(parts).map(|((mut store, reader), mut parts)| {
             let completed = parts.complete(&mut store);
             parts.check();

@@ -5,15 +5,14 @@ use std::sync::Arc;
 use zepto_core::PartitionId;
 use zepto_core::slot::Expired;
 use zepto_core::time::Nanos;
-use zepto_journal::{Format, Record};
+use zepto_journal::Record;
 use zepto_sim::journals::disk::SimDisk;
 use zepto_sim::rng::Rng;
 use zepto_store::Retention;
 
 fn start(disk: &SimDisk, incarnation: u64, shards: u16, bytes: u64) -> Node {
     let retention = Retention { bytes_max: Some(bytes), ..Retention::default() };
-    let format = if incarnation < 3 { Format::One } else { Format::Two };
-    let options = Options { retention, format, ..Options::default() };
+    let options = Options { retention, ..Options::default() };
     Node::start_with(Arc::new(disk.clone()), incarnation, 0, shards, options).expect("a start")
 }
 
@@ -72,9 +71,9 @@ fn replay_reports_no_gap_for_a_whole_series() {
     assert_eq!(gaps.map(|ticks| ticks.below).collect::<Vec<_>>(), [11]);
 }
 
-/// They look only at the type, and at the words that they know.
+/// Both have one type, so stored records of either kind keep their meaning.
 #[test]
-fn earlier_releases_read_dropped_as_settled() {
+fn dropped_is_settled_with_further_words() {
     let partition = PartitionId(1);
     let ticks = Expired { table: 2, symbol: 3, below: 4 };
     let dropped = Record::Dropped { partition, settled: 5, ticks };

@@ -10,7 +10,6 @@ mod table;
 mod tls;
 
 use crate::lanes::{connect, wait_newest};
-use crate::upgrade::released::{FIRST, SECOND, THIRD};
 use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -370,26 +369,6 @@ fn identity_cannot_take_over_a_feed_a_name_or_a_turn() {
     eventually("the turn is free", SOON, || (take() != Response::Writer(None)).then_some(()));
     firm.run("root", "producers --forget itch").code(0);
     open(&firm, "two").unwrap();
-}
-
-#[test]
-fn released_programs_get_roles_by_their_keys() {
-    let firm = Firm::new(1);
-    add(&firm.0, "gate", "producer --symbols ES*");
-    add(&firm.0, "ann", "reader --symbols ES*");
-    firm.write("hidden.csv", &["HIDDEN"], 1);
-    firm.run("root", "feed hidden.csv").code(0);
-    for (release, symbol) in [(FIRST, "ES1"), (SECOND, "ES2"), (THIRD, "ES3")] {
-        let Some(old) = release.program(firm.0.path()) else { return };
-        let run = |name, line| Process::spawn(firm.command(&old, name, line)).wait(LONG);
-        firm.write("es.csv", &[symbol], 100);
-        run("ann", "feed es.csv").code(1).reports(&["\"ann\" lacks the role producer"]);
-        run("gate", "feed es.csv").code(0);
-        let summary = run("ann", "query summary").code(0).stdout;
-        assert!(summary.contains(symbol) && !summary.contains("HIDDEN"), "{summary}");
-        run("ann", "weight a 50").code(1).reports(&["\"ann\" lacks the role operator"]);
-        assert_eq!(firm.count(symbol), 100);
-    }
 }
 
 #[test]

@@ -7,16 +7,20 @@ mod real;
 
 use crate::access::certificates::Authority;
 use crate::access::{SECRET, put};
+use crate::upgrade::released::FIFTH;
+use crate::upgrade::{assert_refused, wait_balanced_with};
 use rustix::process::Signal;
 use std::fs;
 use std::net::TcpListener;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use zepto_apiserver::{Double, Pod, Resource, Slice};
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Host, LONG, Process, SOON, cluster, data, eventually, skipped, system};
+use zepto_tests::harness::{
+    Host, LONG, Process, SOON, binary, cluster, data, eventually, skipped, system,
+};
 
 const TOKEN: &str = "eyJhbGciOiJSUzI1NiJ9.pod";
 /// Sets the host name, mounts the service account with its file `hosts`, and runs a command. The
@@ -37,6 +41,8 @@ struct Cluster {
     account: TempDir,
     data: TempDir,
     ports: Vec<u16>,
+    /// The program of the pods that start from now on.
+    program: PathBuf,
 }
 
 impl Cluster {
@@ -76,7 +82,7 @@ impl Cluster {
             ("tls.key", &certificate),
         ];
         files.iter().for_each(|(name, text)| put(&data.path().join(name), text));
-        Some(Self { runtime, double, account, data, ports })
+        Some(Self { runtime, double, account, data, ports, program: binary::path() })
     }
 
     /// Starts the node of a pod without waiting, since it needs the other nodes to serve.
@@ -131,7 +137,7 @@ impl Cluster {
         let program = zepto_host(arguments);
         let mut command = Command::new("unshare");
         command.args(["--mount", "--uts", "sh", "-c", POD, "sh", host_name]);
-        command.arg(self.account.path()).arg(program.get_program()).args(program.get_args());
+        command.arg(self.account.path()).arg(&self.program).args(program.get_args());
         command.env("KUBERNETES_SERVICE_HOST", "127.0.0.1");
         command.env("KUBERNETES_SERVICE_PORT", self.double.address.port().to_string());
         Process::spawn(command)
@@ -269,6 +275,47 @@ fn manifest_keeps_its_ticks_over_several_nights() {
             assert!(!ended.stderr.contains("DATA LOST"), "{}", ended.stderr);
         }
     }
+}
+
+/// A plain `kubectl apply` replaces the last pod first, and waits for it. The operator then scales
+/// the StatefulSet to zero, and up again.
+#[test]
+fn rolling_apply_stops_at_its_first_pod_and_scaling_to_zero_upgrades() {
+    let (Some(old), Some(mut pods)) = (FIFTH.program(), Cluster::new(3)) else { return };
+    let scale_up = |pods: &Cluster| {
+        let starting = Vec::from_iter((0..3).map(|i| (i, pods.start_by_manifest(i))));
+        Vec::from_iter(starting.into_iter().map(|(i, it)| pods.serving_by_manifest(i, it)))
+    };
+    let at = format!("127.0.0.1:{}", pods.ports[0]);
+    let secret = pods.secret();
+    let run = |pods: &Cluster, command: &[&str]| {
+        pods.in_pod("client", command.iter().copied().chain([&*at, "--json", &secret])).wait(LONG)
+    };
+    let file = pods.data.path().join("ticks.csv");
+    let feed = |pods: &Cluster, rows| {
+        data::write_made(&file, 0..rows);
+        let fed = run(pods, &["feed", file.to_str().expect("a path"), "--to"]);
+        assert_eq!(fed.code(0).acknowledged(), 5_000);
+    };
+    pods.program.clone_from(&old);
+    let mut nodes = scale_up(&pods);
+    wait_balanced_with(|| run(&pods, &["status", "--at"]));
+    feed(&pods, 5_000);
+
+    nodes.remove(2).stop(LONG).code(0);
+    pods.program = binary::path();
+    // The kubelet starts a container again that has failed.
+    (0..2).for_each(|_| assert_refused(pods.start_by_manifest(2).wait(LONG), FIFTH));
+    pods.program = old;
+    feed(&pods, 10_000);
+
+    nodes.iter().for_each(|node| node.process.signal(Signal::TERM));
+    nodes.into_iter().for_each(|node| drop(node.process.wait(LONG).code(0)));
+    pods.program = binary::path();
+    let nodes = scale_up(&pods);
+    nodes.iter().for_each(|node| cluster::wait_balanced(node, 3));
+    assert_eq!(nodes[2].summary(), data::made_summary(0..10_000));
+    feed(&pods, 15_000);
 }
 
 /// `kubectl apply` fails if a cluster does not know a version of the API.

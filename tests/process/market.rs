@@ -11,7 +11,6 @@ mod vendors;
 mod venues;
 
 use crate::lanes::connect;
-use crate::upgrade::released::{FOURTH, Release, THIRD};
 use core::time::Duration;
 use dbn::Mbp1Msg;
 use dbn::decode::{DbnDecoder, DecodeRecord};
@@ -417,69 +416,6 @@ fn days_of_orders_keep_each_others_ticks() {
     check();
     desk.run("delete A --from @00:02 --to @00:03 --yes").code(0);
     desk.run("query book A").code(0).reports(&["a deleted part"]);
-}
-
-#[test]
-fn feed_of_the_third_release_continues_with_its_rows() {
-    let files = [
-        ("price,size,bid,bid_size,ask,ask_size", "#,1,#,1,99,1"),
-        ("is_snapshot,side,price,size", "true,bid,#,1"),
-        ("price,size,is_buyer_maker,id", "#,1,true,#"),
-    ];
-    check_continued(THIRD, &files);
-}
-
-#[test]
-fn feed_of_the_fourth_release_continues_with_its_rows() {
-    let files = [
-        ("bid,bid_size,ask,ask_size,exchange", "9,1,99,1,N"),
-        ("price,size,exchange", "#,1,#"),
-        ("price,exchange,sale_condition,trade_volume", "#,N,I,1"),
-        ("is_snapshot,side,price,size,exchange", "false,bid,#,1,N"),
-        (
-            "rtype,publisher_id,action,side,price,size,flags,order_id",
-            "160,#,A,B,9.0,1,132,9#000000000000000",
-        ),
-    ];
-    check_continued(FOURTH, &files);
-}
-
-/// Each file has its columns, and a row in which `#` is its number. A file that has grown is the
-/// same to the cluster as one whose feed was interrupted.
-fn check_continued(release: Release, files: &[(&str, &str)]) {
-    let desk = Desk::with(&csv("price,size", "00:00,1,1"));
-    let Some(old) = release.program(desk.1.path()) else { return };
-    for (table, (columns, row)) in (1..).step_by(2).zip(files) {
-        let write = |rows| {
-            let row = |n: u64| format!("00:{:02},{} ", n / 2, row.replace('#', &n.to_string()));
-            let text = csv(columns, &String::from_iter((1..rows).map(row)));
-            fs::write(desk.path("day.csv"), text).expect("a file");
-        };
-        let feed_old = |table: u16| {
-            let flags = ["--to", &desk.0.address, "--table", &table.to_string()].map(String::from);
-            let mut feed = std::process::Command::new(&old);
-            let ended = feed.arg("feed").arg(desk.path("day.csv")).args(flags).output();
-            assert!(ended.as_ref().is_ok_and(|it| it.status.success()), "{ended:?}");
-        };
-        let stored = |table: u16| {
-            let all = desk.run(&format!("export --table {table}")).code(0).stdout;
-            Vec::from_iter(all.lines().filter_map(|it| Some(it.rsplit_once(',')?.0.to_owned())))
-        };
-        write(20);
-        feed_old(table);
-        write(50);
-        feed_old(table + 1);
-        for _ in 0..2 {
-            desk.feed(&desk.path("day.csv"), &format!("--table {table}"));
-            assert_eq!(stored(table), stored(table + 1), "{columns}");
-        }
-        desk.feed(&desk.path("day.csv"), &format!("--table {}", table + 10));
-        assert_ne!(stored(table + 10), stored(table), "{columns}");
-        for flags in ["--overlap replace", "--overlap append"] {
-            desk.feed(&desk.path("day.csv"), &format!("--table {table} {flags}"));
-            assert_eq!(stored(table), stored(table + 10), "{columns} {flags}");
-        }
-    }
 }
 
 #[test]

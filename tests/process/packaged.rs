@@ -3,9 +3,13 @@
 
 use super::journal::{assert_rows, feed};
 use super::nights::{damage, saved};
-use super::upgrade::released::THIRD;
+use super::upgrade::released::{FIFTH, THIRD};
+use super::upgrade::{assert_refused, node_of, spawn, wait_balanced_with};
 use rustix::process::Signal;
 use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use zepto_tests::harness::cluster::wait_balanced;
 use zepto_tests::harness::{Host, LONG, Site, binary, data, eventually, run, system};
 
 /// Rows that each day adds.
@@ -34,6 +38,54 @@ fn packaged_configuration_keeps_two_stops() {
         node.stop(LONG).code(0);
         assert_eq!(stops(), if day == 0 { 1 } else { 2 });
     }
+}
+
+/// The package replaces the program while its node runs, keeps the configuration, and restarts
+/// nothing. The operator restarts one node too early, and then takes the right steps.
+#[test]
+fn packaged_cluster_is_upgraded_by_a_stop_of_all_nodes() {
+    let Some(old) = FIFTH.program() else { return };
+    let site = Site::new(3);
+    let installed = site.path().join("zepto-host");
+    let install = |program: &Path| {
+        let new = installed.with_extension("new");
+        symlink(program, &new).and_then(|()| fs::rename(new, &installed)).expect("a link");
+    };
+    let start = |place: usize, seeds: usize| {
+        let node = &site.nodes[place];
+        let config = site.path().join(&node.name).with_extension("toml");
+        let text = include_str!("../../packaging/deb/node.toml").replace(":9900", ":0");
+        let text = text.replace("/var/lib/zepto", node.folder.to_str().expect("a path"));
+        fs::write(&config, text).expect("a file");
+        let seeds = Vec::from_iter(site.nodes[..seeds].iter().map(|it| it.address.as_str()));
+        let more = ["--listen", &node.address, "--config", config.to_str().expect("a path")];
+        node_of(&installed, site.path(), &node.name, &seeds, &more)
+    };
+    let serving = |place: usize, process| Host::serving(&site.nodes[place].name, process);
+    let at = site.nodes[0].address.as_str();
+    let file = site.path().join("ticks.csv");
+    let feed = |program: &Path, day: u64| {
+        data::write_made(&file, 0..day * DAY);
+        let feed = spawn(program, &["feed", file.to_str().expect("a path"), "--json", "--to", at]);
+        assert_eq!(feed.wait(LONG).code(0).acknowledged(), DAY);
+    };
+    install(&old);
+    let mut nodes = Vec::from_iter(site.all().map(|it| serving(it, start(it, it))));
+    wait_balanced_with(|| spawn(&old, &["status", "--json", "--at", at]).wait(LONG));
+    feed(&old, 1);
+
+    install(&binary::path());
+    nodes.remove(2).stop(LONG).code(0);
+    // systemd starts a node again that has failed.
+    (0..2).for_each(|_| assert_refused(start(2, 3).wait(LONG), FIFTH));
+    feed(&old, 2);
+
+    nodes.into_iter().for_each(|node| drop(node.stop(LONG).code(0)));
+    let starting = Vec::from_iter(site.all().map(|place| start(place, 3)));
+    let nodes = Vec::from_iter(site.all().zip(starting).map(|(it, process)| serving(it, process)));
+    nodes.iter().for_each(|node| wait_balanced(node, 3));
+    assert_eq!(nodes[2].summary(), data::made_summary(0..2 * DAY));
+    feed(&installed, 3);
 }
 
 /// A cluster with history and the default memory. Nodes whose ticks exceed that write no stops.
@@ -142,7 +194,7 @@ fn stop_of_an_older_data_directory_stays_when_its_journal_is_lost() {
 /// `third_day` runs.
 fn collected(third_day: impl Fn(&Site)) -> Option<(Site, Vec<String>)> {
     let mut site = Site::small(1);
-    site.program = THIRD.program(site.path())?;
+    site.program = THIRD.program()?;
     let mut site = site.started();
     for day in 1..=3 {
         morning(&mut site);

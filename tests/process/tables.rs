@@ -5,15 +5,12 @@ mod starved;
 mod whole;
 
 use crate::lanes::connect;
-use crate::upgrade::released::FOURTH;
 use rustix::process::Signal;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs;
-use std::process::Command;
 use zepto_client::ClientOptions;
-use zepto_tests::harness::host::plain_arguments;
-use zepto_tests::harness::{Cluster, Ended, Host, LONG, Process, Site};
+use zepto_tests::harness::{Cluster, Ended, LONG, Site};
 
 const TICKS: &str =
     "time,symbol,price,size\n2024-08-09T10:00:00,A,10,1\n2024-08-09T10:00:01,A,11,2\n";
@@ -207,24 +204,4 @@ fn names_return_with_the_ticks_after_all_data_directories_are_lost() {
         let shown = site.run(0, &["table", "show", "sim", "--json"]);
         (shown.status.success() && shown.json()["ticks"] == 2).then_some(())
     });
-}
-
-#[test]
-fn released_programs_keep_to_the_numbers() {
-    let shop = Shop::new();
-    let Some(old) = FOURTH.program(shop.0.path()) else { return };
-    shop.run("table create sim").code(0);
-    shop.feed("--table sim").code(0);
-    let snapshot = shop.back_up();
-    let mut command = Command::new(&old);
-    command.args(plain_arguments("old", &shop.0.data_dir("old"), &[], &["--memory", "128MiB"]));
-    let node = Host::serving("old", Process::spawn(command));
-    node.wait_ready();
-    node.run(&["table", "create", "sim"]).code(1);
-    node.run(&["query", "count", "--table", "sim"]).code(1);
-    let restored = node.run(&["snapshot", "restore", &snapshot]).code(0);
-    assert!(restored.stderr.contains("only their numbers"), "{}", restored.stderr);
-    assert_eq!(node.run(&["table", "show", "255", "--json"]).code(0).json()["ticks"], 2);
-    let verified = Command::new(&old).args(["snapshot", "verify", &snapshot]).output();
-    assert!(verified.expect("a program").status.success());
 }

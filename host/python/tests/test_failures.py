@@ -221,19 +221,14 @@ def test_secret_is_needed_and_never_pickled(cluster, tmp_path):
         zepto_client.connect(node.address, timeout=0.2)
 
 
-@pytest.mark.parametrize("release", ["eb433a1", "f45f639", "b4bf8ba", "a804c21"])
-@pytest.mark.filterwarnings("ignore:the frame was not checked")
-def test_released_node_takes_frames_and_names_what_it_lacks(cluster, tmp_path, release):
+@pytest.mark.parametrize(
+    ("commit", "release"), [("b4bf8ba", "0.1.0"), ("a804c21", "0.2.0"), ("2f7e894d", "0.3.0")]
+)
+def test_node_of_an_earlier_release_is_refused_by_name(cluster, tmp_path, commit, release):
     (program := tmp_path / "zepto-host").touch(0o700)
-    program.write_bytes(pa.input_stream(shared(f"released/{release}/zepto-host.zst")).read())
-    db = zepto_client.connect(cluster.add("--copies", "1", program=program).address)
-    if release == "eb433a1":
-        with pytest.raises(zepto_client.UnsupportedError, match="once=True"):
-            db.write(one(price=[9]), once=True)
-    db.write(one(), once=release != "eb433a1")
-    assert (db.vwap("ES"), db.last("ES").size, len(db.ohlcv("ES"))) == (1.5, 2, 1)
-    if release in ("eb433a1", "f45f639"):
-        with pytest.raises(zepto_client.UnsupportedError):
-            db.ticks("ES")
-    else:
-        assert len(db.ticks("ES")) == 1
+    program.write_bytes(pa.input_stream(shared(f"released/{commit}/zepto-host.zst")).read())
+    node = cluster.add("--copies", "1", program=program)
+    with pytest.raises(zepto_client.Error) as refused:
+        zepto_client.connect(node.address)
+    assert release in str(refused.value)
+    assert zepto_client.__version__ in str(refused.value)

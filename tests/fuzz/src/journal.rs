@@ -15,7 +15,7 @@ use zepto_cluster::topology::journals::{Condition, IncarnationRecord, OfferedCop
 use zepto_core::Incarnation;
 use zepto_core::hash::mix;
 use zepto_core::lock::Lock;
-use zepto_journal::{Disk, DiskFile, Format, Found, Journal, JournalError, Setup};
+use zepto_journal::{Disk, DiskFile, Found, Journal, JournalError, Setup};
 use zepto_store::{ColdImage, StoreConfig};
 
 use crate::Target;
@@ -23,6 +23,13 @@ use crate::Target;
 /// The target. A run starts twice, and may write a checkpoint.
 pub const TARGET: Target =
     Target { name: "journal", run, seeds, bytes_fixed: 64 << 20, bytes_per_byte: 16 << 10 };
+
+/// The golden journal that an input changes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Format {
+    One = 1,
+    Two = 2,
+}
 
 /// The endings of the files of each format.
 const ENDINGS: [[&str; FILES]; 2] = [
@@ -106,7 +113,6 @@ fn start(
         reserve: 0,
         history_bytes_max: u64::MAX,
         scrub_bytes_per_s: 16 << 20,
-        format: Format::Two,
         grain: <_>::default(),
         names,
     };

@@ -168,8 +168,14 @@ impl Kubelet {
             }
             return;
         }
-        if let Some(Running { process, number, .. }) = self.running.remove(name) {
-            process.wait(SOON).code(0);
+        if let Some(Running { process, number, is_ready, .. }) = self.running.remove(name) {
+            let ended = process.wait(SOON);
+            // A container that fails again and again may do so while its pod is deleted.
+            if is_ready != Some(true) && !ended.status.success() {
+                self.restarts.push(ended.stderr);
+            } else {
+                ended.code(0);
+            }
             plane.network.detach(&number.to_string());
         }
         plane.kubectl(&format!("delete pod {name} --force --grace-period=0 --wait=false"));

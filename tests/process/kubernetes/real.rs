@@ -5,10 +5,11 @@ use super::kubelet::Kubelet;
 use super::manifest;
 use crate::access::certificates::Authority;
 use crate::access::{SECRET, put};
-use crate::upgrade::released::FOURTH;
+use crate::upgrade::released::{FIFTH, NEW};
 use core::time::Duration;
 use serde_json::Value;
 use std::fs;
+use std::path::PathBuf;
 use zepto_tests::harness::{Ended, LONG, Process, binary, data, now, pause};
 
 const IMAGE: &str = concat!("zepto:", env!("CARGO_PKG_VERSION"));
@@ -18,6 +19,8 @@ struct Cluster {
     kubelet: Kubelet,
     plane: ControlPlane,
     rows: u64,
+    /// The program of the commands beside the cluster.
+    program: PathBuf,
 }
 
 /// The manifest with little memory, so that few ticks are a long history.
@@ -30,7 +33,7 @@ impl Cluster {
     fn new(manifest_text: &str) -> Option<Self> {
         let plane = ControlPlane::start()?;
         let mut kubelet = Kubelet::default();
-        let earlier = FOURTH.program(plane.path()).unwrap_or_else(binary::path);
+        let earlier = FIFTH.program().unwrap_or_else(binary::path);
         kubelet.images = [(IMAGE.into(), binary::path()), (EARLIER_IMAGE.into(), earlier)].into();
         let authority = Authority::new("firm");
         let names = format!("*.zepto.{NAMESPACE}.svc");
@@ -51,7 +54,7 @@ impl Cluster {
         for name in ["zepto", "zepto-access"] {
             plane.kubectl(&format!("create secret generic {name} --from-file={name}"));
         }
-        let cluster = Self { kubelet, plane, rows: 0 };
+        let cluster = Self { kubelet, plane, rows: 0, program: binary::path() };
         cluster.apply(&manifest("disruption-budget.yaml"));
         cluster.apply(manifest_text);
         cluster.kubelet.register(&cluster.plane);
@@ -67,7 +70,7 @@ impl Cluster {
     fn spawn(&self, line: &str) -> Process {
         let mut command = self.plane.command();
         let shell = r#"mount --bind account/hosts /etc/hosts && exec "$@""#;
-        command.args(["unshare", "--ipc", "sh", "-c", shell, "sh"]).arg(binary::path());
+        command.args(["unshare", "--ipc", "sh", "-c", shell, "sh"]).arg(&self.program);
         command.args(line.split(' ')).arg("--secret-file=zepto/key");
         let flag = if line.starts_with("feed") { "--to" } else { "--at" };
         command.args((0..3).map(|pod| format!("{flag}=zepto-{pod}.zepto.{NAMESPACE}.svc:9000")));
@@ -125,17 +128,45 @@ impl Cluster {
     }
 }
 
+/// A rolling apply stops at its first pod. Scaling to zero and up again completes the upgrade.
 #[test]
-fn real_kubernetes_forms_upgrades_waits_and_scales() {
+fn real_kubernetes_upgrades_by_scaling_to_zero() {
+    let Some(old) = FIFTH.program() else { return };
     let text = small_manifest();
-    let is_old = |line: &&str| !line.contains("- --advertise") && !line.contains("- --audit-file");
-    let earlier = String::from_iter(text.split_inclusive('\n').filter(is_old));
-    let Some(mut cluster) = Cluster::new(&earlier.replace(IMAGE, EARLIER_IMAGE)) else { return };
+    let Some(mut cluster) = Cluster::new(&text.replace(IMAGE, EARLIER_IMAGE)) else { return };
+    cluster.program = old;
     cluster.wait_healthy(3);
     cluster.feed(1_600_000);
 
     cluster.apply(&text);
-    cluster.until("the upgrade", |cluster| {
+    cluster.until("the first new pod fails", |it| (it.kubelet.restarts.len() > 1).then_some(()));
+    let log = cluster.kubelet.restarts[0].to_lowercase();
+    assert!([NEW, FIFTH.name, "stop all nodes"].iter().all(|it| log.contains(it)), "{log}");
+    cluster.feed(1_000);
+    let is_old = |pod: &&Value| pod["spec"]["containers"][0]["image"] == EARLIER_IMAGE;
+    assert_eq!(cluster.plane.list("pods").iter().filter(is_old).count(), 2);
+
+    cluster.plane.kubectl("scale sts/zepto --replicas=0");
+    cluster.until("the pods are gone", |it| it.plane.list("pods").is_empty().then_some(()));
+    cluster.kubelet.restarts.clear();
+    cluster.program = binary::path();
+    // The manifest has three replicas.
+    cluster.apply(&text);
+    cluster.wait_healthy(3);
+    assert_eq!(cluster.kubelet.restarts, [""; 0]);
+}
+
+#[test]
+fn real_kubernetes_forms_rolls_waits_and_scales() {
+    let text = small_manifest();
+    let is_old = |line: &&str| !line.contains("- --advertise") && !line.contains("- --audit-file");
+    let earlier = String::from_iter(text.split_inclusive('\n').filter(is_old));
+    let Some(mut cluster) = Cluster::new(&earlier) else { return };
+    cluster.wait_healthy(3);
+    cluster.feed(1_600_000);
+
+    cluster.apply(&text);
+    cluster.until("the new arguments", |cluster| {
         cluster.feed(1_000);
         cluster.is_rolled_out().then_some(())
     });

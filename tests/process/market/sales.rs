@@ -3,17 +3,14 @@
 use super::vendors::{desk_with, fields, text_of, units};
 use super::{Desk, csv};
 use crate::history::{evict_all, found};
-use crate::upgrade::released::FOURTH;
 use rustix::process::Signal;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
-use std::process::Command;
 use zepto_tests::harness::data::real_file;
-use zepto_tests::harness::host::plain_arguments;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Cluster, Host, LONG, Process, eventually};
+use zepto_tests::harness::{Cluster, LONG, Process, eventually};
 
 /// A day with a trade before the open, an odd lot, a late report, an average price, and the closing
 /// auction with its repeat.
@@ -87,33 +84,6 @@ fn raw_conditions_outlast_an_export_and_a_snapshot() {
         assert_eq!(trades[2..5], expected);
     }
     assert_eq!(desk.rows("query trades A")[2], "02:01,53,10,,");
-}
-
-#[test]
-fn released_client_gets_the_right_totals_and_a_released_node_no_conditions() {
-    let desk = desk();
-    let Some(old) = FOURTH.program(desk.1.path()) else { return };
-    for query in ["summary A", "vwap A", "ohlcv A", "last A", "trades A"] {
-        let line = format!("query {query} --csv --at {}", desk.0.address);
-        let ended = Command::new(&old).args(line.split(' ')).output().expect("a program");
-        assert_eq!(
-            String::from_utf8_lossy(&ended.stdout),
-            desk.run(&format!("query {query} --csv")).stdout
-        );
-    }
-    let mut node = Command::new(&old);
-    node.args(plain_arguments("old", &desk.1.path().join("old"), &[], &["--memory", "128MiB"]));
-    let node = Host::serving("old", Process::spawn(node));
-    let line = ["feed", &desk.path("ticks.csv"), "--to", &node.address];
-    zepto_tests::harness::run(line, LONG).code(1).reports(&["sale conditions need this version"]);
-    assert_eq!(node.ticks(), 0);
-    fs::write(desk.path("day.jsonl"), trades() + &reports()).expect("a file");
-    let line = ["feed", &desk.path("day.jsonl"), "--to", &node.address];
-    zepto_tests::harness::run(line, LONG).code(1).reports(&["trades still count", "same command"]);
-    // The same command would store the rows of a pipe twice.
-    let mut feed = Process::spawn(zepto_host(["feed", "-", "--to", &node.address]));
-    feed.take_stdin().write_all((trades() + &reports()).as_bytes()).expect("a pipe");
-    feed.wait(LONG).code(1).reports(&["trades still count", "repeat it with --overlap skip"]);
 }
 
 /// Open, high, low, close and volume of each minute that has an open, by the lists of conditions

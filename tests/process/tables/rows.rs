@@ -2,11 +2,9 @@
 
 use super::Shop;
 use crate::capi::{build, runs};
-use crate::upgrade::released::FOURTH;
 use serde_json::json;
 use std::fs;
-use std::process::Command;
-use zepto_tests::harness::{Ended, LONG, Process, data, run};
+use zepto_tests::harness::{Ended, LONG, data, run};
 
 const FIELDS: &str = "open,high,low,close,volume:0";
 const HEADER: &str = "symbol,time,open,high,low,close,volume";
@@ -274,27 +272,6 @@ fn bars_and_statistics_of_databento_are_rows() {
         "ESH1,2020-12-28T00:00:00.000000000Z,3702.75,3704.75,3702.5,3704.75,306"
     );
     assert_eq!(first("stats"), "ESH1,2020-12-28T01:09:29.470220283Z,8,3707.75,,,1,255");
-}
-
-#[test]
-fn released_program_gets_no_bars_of_rows() {
-    let shop = Shop::with("bars", FIELDS);
-    let Some(old) = FOURTH.program(shop.0.path()) else { return };
-    shop.send(&shop.file("bars.csv", BARS), "--table bars").code(0);
-    let lines = |query: &str| {
-        let mut command = Command::new(&old);
-        command.args([
-            "query",
-            query,
-            "ABC",
-            "--table=255",
-            "--csv",
-            "--at",
-            &shop.0.get("a").address,
-        ]);
-        Process::spawn(command).wait(LONG).code(0).stdout.lines().count() - 1
-    };
-    assert_eq!([lines("ohlcv"), lines("range")], [0, 3]);
 }
 
 #[test]

@@ -7,7 +7,6 @@ use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use zepto_core::version::Version;
 use zepto_tests::harness::skipped;
 
 /// A release.
@@ -15,18 +14,25 @@ use zepto_tests::harness::skipped;
 pub struct Release {
     /// Its commit.
     pub commit: &'static str,
-    /// The newest cluster version that its program knows.
-    pub version: Version,
+    /// What its program calls itself.
+    pub name: &'static str,
 }
 
+/// The name of the release under test.
+pub const NEW: &str = env!("CARGO_PKG_VERSION");
+
 /// The first release.
-pub const FIRST: Release = Release { commit: "eb433a1", version: Version::FIRST };
+pub const FIRST: Release = Release { commit: "eb433a1", name: "0.1.0" };
 /// The second release, which is the first with snapshots.
-pub const SECOND: Release = Release { commit: "f45f639", version: Version::PLACEMENT_NEWS };
+pub const SECOND: Release = Release { commit: "f45f639", name: "0.1.0" };
 /// The third release, which is the first with journals and exports.
-pub const THIRD: Release = Release { commit: "b4bf8ba", version: Version::NULL_PRICES };
-/// The fourth release, 0.2.0, which is the first that evicts ticks to its disks.
-pub const FOURTH: Release = Release { commit: "a804c21", version: Version::ACTIVITY };
+pub const THIRD: Release = Release { commit: "b4bf8ba", name: "0.1.0" };
+/// The fourth release, which is the first that evicts ticks to its disks.
+pub const FOURTH: Release = Release { commit: "a804c21", name: "0.2.0" };
+/// The fifth release, which is the first with named tables, transforms and roles.
+pub const FIFTH: Release = Release { commit: "2f7e894d", name: "0.3.0" };
+/// All releases, the oldest first.
+pub const ALL: [Release; 5] = [FIRST, SECOND, THIRD, FOURTH, FIFTH];
 
 impl Release {
     /// The path of a file that this release wrote.
@@ -40,9 +46,10 @@ impl Release {
         serde_json::from_slice(&text).expect("JSON")
     }
 
-    /// The sorted lines of what this release exported from its data directories.
-    pub fn export(self) -> Vec<String> {
-        let text = String::from_utf8(decompress(&self.file("export.csv.zst"))).expect("text");
+    /// The lines of the file `NAME.csv.zst`.
+    pub fn lines(self, name: &str) -> Vec<String> {
+        let bytes = decompress(&self.file(&format!("{name}.csv.zst")));
+        let text = String::from_utf8(bytes).expect("text");
         text.lines().map(Into::into).collect()
     }
 
@@ -57,17 +64,23 @@ impl Release {
         assert!(tar.wait().expect("tar").success(), "{name} of {}", self.commit);
     }
 
-    /// Puts the program into a directory, if this machine has it.
-    pub fn program(self, directory: &Path) -> Option<PathBuf> {
+    /// The program, if this machine has it. It is unpacked once for all tests.
+    pub fn program(self) -> Option<PathBuf> {
         let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/released");
         let packed = released.join(self.commit).join("zepto-host.zst");
         if !packed.exists() {
             skipped("released programs: there is no ../shared/released beside the repository");
             return None;
         }
-        let program = directory.join(self.commit);
-        fs::write(&program, decompress(&packed)).expect("a file");
-        fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("a program");
+        let directory = Path::new(env!("CARGO_TARGET_TMPDIR"));
+        let program = directory.join(format!("zepto-host-{}", self.commit));
+        if !program.exists() {
+            let mut file = tempfile::NamedTempFile::new_in(directory).expect("a file");
+            file.write_all(&decompress(&packed)).expect("room");
+            let new = file.into_temp_path();
+            fs::set_permissions(&new, fs::Permissions::from_mode(0o755)).expect("a program");
+            new.persist(&program).expect("a name");
+        }
         Some(program)
     }
 }

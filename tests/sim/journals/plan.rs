@@ -6,7 +6,7 @@ use crate::focus::Focus;
 use crate::plan::{MS, Plan, US};
 use crate::rng::Rng;
 use zepto_core::version::Version;
-use zepto_journal::{Format, Grain};
+use zepto_journal::Grain;
 use zepto_store::Retention;
 
 /// How the nodes keep their journals.
@@ -18,8 +18,6 @@ pub struct JournalPlan {
     pub interval: u64,
     /// So small that a few ticks make many chunks, slices and files.
     pub grain: Grain,
-    /// Until this time, journals have format 1.
-    pub converts_ns: u64,
     /// How many times too fast the clocks of nodes are, so that a schedule has whole seconds.
     pub speed: u64,
     /// For writers, syncers and checkpointers: the chance per million to run when they could.
@@ -36,13 +34,6 @@ pub struct JournalPlan {
     pub history_ns: Option<u64>,
     /// Whether the disks get sizes once the cluster is at rest.
     pub has_small_disks: bool,
-}
-
-impl JournalPlan {
-    /// The format that journals may have at a time.
-    pub fn format(&self, now: u64) -> Format {
-        if now < self.converts_ns { Format::One } else { Format::Two }
-    }
 }
 
 /// A fault that only nodes with journals survive, or an action of an operator.
@@ -143,7 +134,6 @@ impl Plan {
             is_on: true,
             interval: rng.log_within(4_000, 128_000),
             grain: Grain { chunk: 64, span: 1 << 12 },
-            converts_ns: 0,
             speed: if has_whole_seconds { 1 } else { *rng.pick(&[1, 10, 50]) },
             diligence_ppm: draw_diligence(rng),
             admission_ppm: 0,
@@ -181,8 +171,12 @@ impl Plan {
             is_on: rng.chance(800_000),
             interval: rng.log_within(300, 24_000) << (2 * u32::from(has_retention)),
             grain: Grain { chunk: *rng.pick(&[4, 16]), span: *rng.pick(&[8, 64, 64, 512]) },
-            converts_ns: rng.below(self.heal_ns) * u64::from(rng.chance(200_000)),
-            speed: *rng.pick(&[10, 50, 100, 100]),
+            speed: {
+                // Without these two draws, the seeds in `tests/corpus` would make other plans.
+                rng.below(self.heal_ns);
+                rng.chance(200_000);
+                *rng.pick(&[10, 50, 100, 100])
+            },
             diligence_ppm: draw_diligence(rng),
             admission_ppm: *rng.pick(&[0, 0, 200_000]),
             cuts_power: rng.chance(650_000),

@@ -15,7 +15,7 @@ impl Plan {
     pub(crate) fn draw_rot(&mut self, rng: &mut Rng) {
         self.draw_journals(rng);
         let Some(journals) = &mut self.journals else { return };
-        (journals.is_on, journals.converts_ns) = (true, 0);
+        journals.is_on = true;
         journals.interval = journals.interval.min(rng.log_within(500, 4_000));
         journals.has_only_rot = rng.chance(500_000);
         if journals.has_only_rot {

@@ -55,7 +55,6 @@ impl World {
             reserve: RESERVE_BYTES,
             history_bytes_max: u64::MAX,
             scrub_bytes_per_s: 16 << 20,
-            format: self.journal_plan().format(self.now()),
             grain: self.journal_plan().grain,
             names: Arc::new(|symbol| symbol.to_string()),
         }

@@ -123,11 +123,6 @@ impl World {
             None if is_on => self.switch_on(node),
             None => {}
             Some(workers) => {
-                workers.journal.convert(plan.format(now));
-                // One node has the earlier format of a history, until it restarts.
-                if node > 0 || incarnation.0 > 1 {
-                    workers.journal.allow_catalog_log();
-                }
                 workers.step(machine.clock.read(now), plan.diligence_ppm, &mut self.rng);
                 if plan.has_faults && self.rng.chance(CHECK_PPM) {
                     let mut lost = Vec::new();
@@ -171,7 +166,7 @@ impl World {
     /// A node reports its disk, and decides whether ticks wait for it.
     fn look_at_space(&mut self, node: usize) {
         let now = self.now();
-        let Topology { version, balancing, .. } = *self.log.topology();
+        let Topology { balancing, .. } = *self.log.topology();
         let machine = &mut self.machines[node];
         let workers = machine.process.as_mut().and_then(|it| it.workers.as_mut());
         let Some(workers) = workers.filter(|it| it.looks_at <= now) else { return };
@@ -179,7 +174,7 @@ impl World {
         let view = machine.view.load();
         let placement = view.placement();
         let me = placement.member(machine.id).filter(|me| me.incarnation == machine.incarnation);
-        let Some(me) = me.filter(|_| version.plans_disk_space()) else { return };
+        let Some(me) = me else { return };
         let journal = &workers.journal;
         let disk = journal.disk_use(|partition| placement.needs_bytes_of(me.id, partition));
         let is_full = journal.space().is_full;

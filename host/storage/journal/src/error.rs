@@ -36,6 +36,18 @@ pub enum JournalError {
     /// A later release has written the journal.
     #[error("it has format {0}, which this program does not know; install the newer release")]
     Format(u32),
+    /// The disk cannot hold the ticks of format 1 a second time.
+    #[error(
+        "it has format 1, and its migration needs {needed} free bytes, but the disk has only \
+         {free}; no file was changed, so free {} MiB there and start the node again",
+        (.needed - .free).div_ceil(1 << 20)
+    )]
+    NoRoomToMigrate {
+        /// The free bytes that are enough.
+        needed: u64,
+        /// The free bytes of the disk, which are fewer.
+        free: u64,
+    },
     /// The journal is not this node's.
     #[error("it belongs to {0}; give each node an empty folder of its own under [journal]")]
     Foreign(String),

@@ -7,9 +7,10 @@ use crate::cold::Evictor;
 use crate::disk::{Disk, Stamp};
 use crate::error::{JournalError, Result};
 use crate::format::block::LogFile;
-use crate::format::names::{Format, Kind, Stream};
+use crate::format::names::{Kind, Stream};
 use crate::format::position::Positions;
 use crate::format::root::Root;
+use crate::old::migrate;
 use crate::read::next_root::{judged_incarnations, next_root};
 use crate::read::recover::{Found, Recovered, ResumePoint};
 use crate::repair::aside::AsideFile;
@@ -54,8 +55,6 @@ pub struct Setup {
     pub history_bytes_max: u64,
     /// Bytes that a [slow](Pace::Slow) reading of the files takes in a second.
     pub scrub_bytes_per_s: u64,
-    /// The newest format that the cluster allows. A journal never goes back to an earlier one.
-    pub format: Format,
     /// The sizes within checkpoints.
     pub grain: Grain,
     /// The name of a symbol.
@@ -110,12 +109,13 @@ pub struct Parts {
 impl Journal {
     /// Continues a journal, or begins one. `shards` has what each shard has recovered.
     ///
-    /// A journal that is new, has a damaged log or manifest, or has another number of shards is not
-    /// [complete](Self::is_complete) until every shard has written a checkpoint. Its earlier files
-    /// stay until then.
+    /// A journal that is new, has a damaged log or manifest, has another number of shards, or has
+    /// format 1 is not [complete](Self::is_complete) until every shard has written a checkpoint.
+    /// Its earlier files stay until then.
     ///
     /// # Errors
-    /// The journal belongs to another cluster, or the system refuses to write.
+    /// The journal belongs to another cluster, the disk has no room to migrate it, or the system
+    /// refuses to write.
     pub fn open(
         found: &Found,
         setup: &Setup,
@@ -125,9 +125,13 @@ impl Journal {
         let disk = Arc::clone(&found.disk);
         let of_shards = shards.iter().flat_map(|shard| &shard.damage);
         let damage: BTreeSet<String> = found.damage.iter().chain(of_shards).cloned().collect();
+        let migrates = shards.iter().any(|shard| shard.has_old_files);
         let keeps_generation =
-            shards.iter().all(|shard| shard.log.is_some() && shard.damaged.is_empty());
+            !migrates && shards.iter().all(|shard| shard.log.is_some() && shard.damaged.is_empty());
         let root = next_root(found, setup, &shards, keeps_generation);
+        if migrates {
+            migrate::make_room(found, setup, &root, &mut shards)?;
+        }
         if found.root.is_none() {
             // Write a root before any other file, so that a later start can treat files without a
             // root as damage.
@@ -137,8 +141,8 @@ impl Journal {
             // Record the condition of the earlier incarnations first: the evidence for it is in the
             // files of positions, which `begin_log` replaces.
             let incarnations = judged_incarnations(old, &shards);
-            if (&incarnations, root.format) != (&old.incarnations, old.format) {
-                Root { incarnations, format: root.format, ..old.clone() }.write(&*disk)?;
+            if incarnations != old.incarnations {
+                Root { incarnations, ..old.clone() }.write(&*disk)?;
             }
         }
         let is_copy = shards.iter().any(|shard| shard.is_copy);
@@ -146,7 +150,7 @@ impl Journal {
         for (shard, recovered) in (0..).zip(&mut shards) {
             let stream = Stream { generation: root.generation, shard };
             let saved = recovered.log.as_ref().filter(|_| keeps_generation);
-            let (log, file) = begin_log(found, stream, root.format, saved)?;
+            let (log, file) = begin_log(found, stream, saved)?;
             if !keeps_generation {
                 recovered.log = carry_on(&*disk, &log, recovered)?;
             }
@@ -232,37 +236,6 @@ impl Journal {
         self.shared.check_files(lost)
     }
 
-    /// Starts converting the files to `format`, as soon as the disk has room for both formats.
-    /// Earlier releases refuse the journal from then on. Call it until [`Self::format`] returns
-    /// `format`.
-    pub fn convert(&self, format: Format) {
-        let shared = &self.shared;
-        let mut root = self.shared.root.locked();
-        let may_write = shared.is_complete() && !root.is_stopped && self.failure().is_none();
-        if format <= root.format || !may_write || !shared.has_root(&root).is_ok_and(|has| has) {
-            return;
-        }
-        let marked = Root { format, ..root.clone() };
-        if let Err(error) = marked.write(&*shared.disk) {
-            return shared.fail_unless_shortage(&error);
-        }
-        *root = marked;
-        shared.allows_format_two.store(true, Release);
-        shared.logs.iter().for_each(|log| log.wake(Worker::Checkpointer));
-    }
-
-    /// Lets the next checkpoints of a history have format 4, which earlier releases refuse. They
-    /// write only what has changed in the catalog, and leave deleted ticks in their files.
-    pub fn allow_catalog_log(&self) {
-        self.shared.allows_catalog_log.store(true, Relaxed);
-    }
-
-    /// The earliest format that a checkpoint has.
-    pub fn format(&self) -> Format {
-        let is_converted = self.shared.logs.iter().all(|log| log.is_converted.load(Relaxed));
-        if is_converted { Format::Two } else { Format::One }
-    }
-
     /// Starts a scrub: all files are read from the disk, and damaged files are [written
     /// again](Self::is_rewriting).
     pub fn scrub(&self, pace: Pace) {
@@ -282,10 +255,7 @@ impl Journal {
             let can_write = self.failure().is_none() && !self.is_full() && self.blocked().is_none();
             let mut is_coming = false;
             for (log, end) in logs.iter().zip(&ends) {
-                if can_write
-                    && log.is_converted.load(Relaxed)
-                    && log.checkpoint.load(Relaxed) < *end
-                {
+                if can_write && log.checkpoint.load(Relaxed) < *end {
                     log.is_checkpoint_owed.store(true, Relaxed);
                     log.wake(Worker::Shard);
                     is_coming = true;
@@ -449,12 +419,7 @@ fn carry_on(
 }
 
 /// Begins the next file of a log, at the end of what was replayed.
-fn begin_log(
-    found: &Found,
-    stream: Stream,
-    format: Format,
-    saved: Option<&ResumePoint>,
-) -> Result<(Log, LogFile)> {
+fn begin_log(found: &Found, stream: Stream, saved: Option<&ResumePoint>) -> Result<(Log, LogFile)> {
     let disk: &(dyn Disk + 'static) = &*found.disk;
     let end = saved.map_or(0, |saved| saved.log_end);
     assert!(
@@ -466,15 +431,15 @@ fn begin_log(
         match kind {
             // This file follows the last intact block. Nothing in it was synced, or the replay
             // would have reported damage.
-            Kind::Log(start, _) if start >= end => disk.delete(name)?,
-            Kind::Position => {}
+            Kind::Log(start) if start >= end => disk.delete(name)?,
+            Kind::Position | Kind::Old(_) => {}
             _ if name == stream.name(kind) => inventory.add(kind, disk.stamp(name)?),
             _ => {}
         }
     }
-    let name = stream.name(Kind::Log(end, format));
+    let name = stream.name(Kind::Log(end));
     let file = disk.create(&name).map_err(JournalError::disk("create", &name))?;
-    inventory.add(Kind::Log(end, format), Stamp::of(&name, &*file)?);
+    inventory.add(Kind::Log(end), Stamp::of(&name, &*file)?);
     let log = Log {
         stream,
         inventory,
@@ -488,7 +453,6 @@ fn begin_log(
         checkpoint_bytes: 0.into(),
         usage: Mutex::default(),
         passing_bytes: 0.into(),
-        is_converted: (format == Format::Two).into(),
         has_history: false.into(),
         saved_ticks: 0.into(),
         saved_image: 0.into(),
@@ -507,7 +471,7 @@ fn begin_log(
     if let Some(saved) = saved {
         log.note_manifest(&saved.manifest);
     }
-    Ok((log, LogFile { start: end, format, file }))
+    Ok((log, LogFile { start: end, file }))
 }
 
 impl Parts {

@@ -7,7 +7,7 @@ use crate::disk::Disk;
 use crate::error::{JournalError, Result};
 use crate::format::block::LogFile;
 use crate::format::manifest::Manifest;
-use crate::format::names::{Format, Kind, Stream};
+use crate::format::names::{Kind, Stream};
 use crate::format::position::Positions;
 use crate::format::root::Root;
 use crate::format::symbols::SymbolFiles;
@@ -69,10 +69,6 @@ pub(crate) struct Shared {
     pub symbols: Arc<Mutex<SymbolFiles>>,
     /// Whether the root on the disk has this incarnation. Until then, no block counts as synced.
     pub is_complete: AtomicBool,
-    /// Whether files of format 2 may be written.
-    pub allows_format_two: AtomicBool,
-    /// Whether a history may keep its catalog as a log, in format 4.
-    pub allows_catalog_log: AtomicBool,
     /// Whether the folder may have ticks that are set aside.
     pub may_have_aside: AtomicBool,
     pub is_full: AtomicBool,
@@ -122,8 +118,6 @@ pub(crate) struct Log {
     /// The bytes that a checkpoint takes for a moment: its new files until it is committed, and the
     /// old ones until the store has let go of them.
     pub passing_bytes: AtomicU64,
-    /// Whether the last checkpoint has format 2.
-    pub is_converted: AtomicBool,
     pub has_history: AtomicBool,
     pub saved_ticks: AtomicU64,
     /// The number of the image that the last checkpoint has saved.
@@ -183,7 +177,7 @@ impl Log {
 
     /// Whether a file is a part of this log that begins before the last checkpoint.
     pub fn precedes_checkpoint(&self, name: &str) -> bool {
-        let Some((stream, Kind::Log(start, _))) = Stream::of(name) else { return false };
+        let Some((stream, Kind::Log(start))) = Stream::of(name) else { return false };
         stream == self.stream && start < self.checkpoint.load(Relaxed)
     }
 
@@ -203,7 +197,6 @@ impl Log {
         // A reader that finds the log shorter also finds the bytes that it has become.
         self.checkpoint_bytes.store(manifest.bytes(), Relaxed);
         self.checkpoint.store(manifest.position, Release);
-        self.is_converted.store(manifest.format() == Format::Two, Relaxed);
     }
 
     /// Bytes since the last checkpoint.
@@ -232,7 +225,6 @@ impl Shared {
     ) -> Self {
         Self {
             disk: Arc::clone(&found.disk),
-            allows_format_two: (root.format == Format::Two).into(),
             grain: setup.grain,
             bits: setup.bits,
             root: Mutex::new(root),
@@ -241,7 +233,6 @@ impl Shared {
             symbols: Arc::clone(&found.symbols),
             logs,
             is_complete: is_complete.into(),
-            allows_catalog_log: false.into(),
             may_have_aside: true.into(),
             is_full: false.into(),
             expects_room: false.into(),
@@ -259,11 +250,6 @@ impl Shared {
             checkpoints: 0.into(),
             checkpoints_failed: 0.into(),
         }
-    }
-
-    /// The newest format that may be written.
-    pub fn format(&self) -> Format {
-        if self.allows_format_two.load(Acquire) { Format::Two } else { Format::One }
     }
 
     /// The files that the store of a shard reads.

@@ -35,7 +35,7 @@ use workers::WorkerThreads;
 use zepto_control::ControlLog;
 use zepto_core::Incarnation;
 use zepto_core::size::Size;
-use zepto_journal::{DiskState, Format, Grain, Journal, Setup};
+use zepto_journal::{DiskState, Grain, Journal, Setup};
 use zepto_protocol::message::{JournalCounters, JournalState, JournalStatus};
 
 /// Free bytes of the disk below which ticks are refused. They are for the ticks that are on their
@@ -93,7 +93,6 @@ impl NodeJournal {
             reserve: RESERVE,
             history_bytes_max: self.history.max_bytes.map_or(u64::MAX, |it| it.0),
             scrub_bytes_per_s: self.history.bytes_per_s.map_or(SCRUB_BYTES_PER_S, |it| it.0),
-            format: Format::of(state.version()),
             grain: Grain::default(),
             names: Arc::new(move |symbol| state.symbol_name(symbol).unwrap_or_default()),
         }

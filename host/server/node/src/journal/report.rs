@@ -20,8 +20,7 @@ pub(crate) fn disk_use(journal: &Journal, placement: &Placement, me: NodeId) -> 
     journal.disk_use(|partition| placement.needs_bytes_of(me, partition))
 }
 
-/// Decides whether ticks wait if they find the disk full. Owners of earlier versions would not
-/// understand that answer of a replica.
+/// Decides whether ticks wait if they find the disk full.
 pub(super) fn expect_room(journal: &Journal, joined: &Joined, patience: &mut Patience, now: Nanos) {
     let state = joined.log.state();
     let view = state.view();
@@ -32,7 +31,7 @@ pub(super) fn expect_room(journal: &Journal, joined: &Joined, patience: &mut Pat
         disk: disk_use(journal, view.placement(), joined.node),
         is_full: journal.space().is_full,
     };
-    journal.expect_room(state.version().plans_disk_space() && patience.step(now, &situation));
+    journal.expect_room(patience.step(now, &situation));
 }
 
 /// Proposes the state of this node's disk, if the control log does not have it yet.
@@ -40,14 +39,14 @@ pub(super) async fn update(own: &NodeJournal, joined: &Joined) {
     let log = &joined.log;
     let view = joined.log.state().view();
     let me = view.placement().member(joined.node).filter(|me| me.incarnation == own.incarnation);
-    let Some(me) = me.filter(|_| log.state().version().weighs_disks()) else { return };
+    let Some(me) = me else { return };
     let journal = own.journal.get();
     let state = match journal.map(Journal::space) {
         _ if own.failure().is_some() => DiskState::Failed,
         Some(space) if space.is_full => DiskState::Full,
         _ => DiskState::Sound,
     };
-    if let Some(journal) = journal.filter(|_| log.state().version().plans_disk_space())
+    if let Some(journal) = journal
         && let disk = disk_use(journal, view.placement(), me.id)
         && let Some(command) = view.placement().report_space(me, disk)
     {

@@ -159,7 +159,7 @@ impl NodeJournal {
         Ok(starting)
     }
 
-    /// Opens the journal, and writes its first checkpoints if it needs any.
+    /// Opens the journal, and writes its first checkpoints if it needs any, as a migration does.
     async fn open(
         self: &Arc<Self>,
         found: &Arc<Found>,
@@ -264,7 +264,7 @@ impl NodeJournal {
         let until = config.embedded.then(|| Instant::now() + OFFER_WITHIN);
         let replayed = starting.replayed();
         let proposing = async {
-            if starting.has_new_log && log.state().version().weighs_disks() {
+            if starting.has_new_log {
                 let step = RecoveryStep::NewLog(node, incarnation);
                 propose(log, Command::Recovery(Box::new(step)), until).await?;
             }

@@ -15,7 +15,7 @@ use zepto_cluster::breakdown::{Broken, Reaction, reaction};
 use zepto_cluster::space::Patience;
 use zepto_control::ControlLog;
 use zepto_core::env::Env;
-use zepto_journal::{Blocked, Format, Journal, Parts, Recovered};
+use zepto_journal::{Blocked, Journal, Parts, Recovered};
 use zepto_protocol::message::JournalState;
 use zepto_shard::ShardCommand;
 
@@ -39,18 +39,15 @@ pub(crate) async fn run(
     failure: NodeFailure,
 ) {
     begin_when_switched_on(&own, &joined, &env, &failure).await;
-    let state = joined.log.state();
     let mut disk = DiskWatch::default();
     let mut reported = JournalState::On;
     for look in 0u64.. {
-        let format = Format::of(state.version());
         if let Some(journal) = own.journal.get().cloned() {
-            disk.look(&own, journal, &joined, look, format);
+            disk.look(&own, journal, &joined, look);
         }
         tokio::select! {
             () = sleep(LOOK_EVERY) => {}
             () = follow_room(&own, &joined, &mut disk.patience, &*env) => {}
-            () = allows_format_2(&joined), if format == Format::One => {}
         }
         let status = own.status(true);
         if !observer.condition.is_draining() {
@@ -108,18 +105,8 @@ struct DiskWatch {
 impl DiskWatch {
     /// Fails a journal whose disk hangs or is stuck, and starts the checks that are due. `look`
     /// counts the looks.
-    fn look(
-        &mut self,
-        own: &Arc<NodeJournal>,
-        journal: Journal,
-        joined: &Joined,
-        look: u64,
-        format: Format,
-    ) {
+    fn look(&mut self, own: &Arc<NodeJournal>, journal: Journal, joined: &Joined, look: u64) {
         let state = joined.log.state();
-        if state.version().logs_catalog() {
-            journal.allow_catalog_log();
-        }
         if self.calls.has_hung(&journal) {
             journal.fail(&format!("its disk has not answered for {} s", HUNG_AFTER.as_secs()));
         }
@@ -141,7 +128,6 @@ impl DiskWatch {
             let symbols = state.symbols_len();
             self.looking.spawn_blocking(move || {
                 journal.look_at_space();
-                journal.convert(format);
                 is_due && own.check_files(symbols)
             });
         }
@@ -158,15 +144,6 @@ async fn follow_room(own: &NodeJournal, joined: &Joined, patience: &mut Patience
             report::expect_room(journal, joined, patience, env.now());
         }
         wait::for_change(state, index, LOOK_EVERY).await;
-    }
-}
-
-/// Waits until the cluster version allows journal format 2. A new cluster gets there within
-/// moments, and should not write its first ticks twice.
-async fn allows_format_2(joined: &Joined) {
-    let state = joined.log.state();
-    while let (index, Format::One) = (state.index(), Format::of(state.version())) {
-        wait::for_change(state, index, CHECK_EVERY).await;
     }
 }
 

@@ -4,7 +4,7 @@ use crate::checkpoint::changes::Changes;
 use crate::cold::ColdCopy;
 use crate::error::{JournalError, Result};
 use crate::format::manifest::{Manifest, SavedCopy, SavedFile};
-use crate::format::names::{Format, Kind};
+use crate::format::names::Kind;
 use crate::shared::{Log, Shared};
 use crate::slices::sums::Sums;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +29,7 @@ pub(crate) struct Draft<'a> {
     /// The copies as the next manifest will list them.
     pub copies: BTreeMap<PartitionId, SavedCopy>,
     pub next_file: u64,
-    /// Whether the next manifest keeps its catalog as a log.
+    /// Whether the next manifest keeps its catalog as a log, as each history does.
     pub has_catalog_log: bool,
     /// The cold ticks of each copy. Empty unless the store has history.
     pub cold: BTreeMap<PartitionId, ColdCopy>,
@@ -49,8 +49,8 @@ impl Draft<'_> {
     /// Writes the next file of ticks. Fails unless a part of the disk reserve stays free for the
     /// write-ahead logs and the control log. That part is smaller after a deletion or a move,
     /// which can free disk space only by completing a checkpoint.
-    pub fn write(&mut self, format: Format, bytes: &[u8], rows: u64) -> Result<SavedFile> {
-        let kind = Kind::Rows(self.next_file, format);
+    pub fn write(&mut self, bytes: &[u8], rows: u64) -> Result<SavedFile> {
+        let kind = Kind::Rows(self.next_file);
         let left = self.shared.reserve / if self.changes.frees_room() { 128 } else { 4 };
         if self.shared.free()? < bytes.len() as u64 + left {
             let name = self.log.stream.name(kind);

@@ -9,7 +9,7 @@ use crate::checkpoint::draft::Draft;
 use crate::error::Result;
 use crate::format::catalog_log::{CatalogLog, Edit};
 use crate::format::names::Kind;
-use crate::format::sealed::{WITH_CATALOG_LOG, seal_as};
+use crate::format::sealed::{WITH_CATALOG_LOG, seal};
 use crate::slices::catalog::Catalog;
 use crate::slices::window::Outside;
 use std::borrow::Cow;
@@ -34,7 +34,7 @@ pub(crate) fn write(
         edits > 0 && !is_damaged && (edits <= 2 * entries || entries * ENTRY_BYTES > room)
     });
     let empty = Catalog::default();
-    let before = old.catalog().unwrap_or(&empty);
+    let before = &old.catalog;
     if let Some(log) = continued {
         return append(draft, log.clone(), Edit::between(before, window, outside));
     }
@@ -65,7 +65,7 @@ fn append(
 }
 
 fn write_tail(draft: &mut Draft<'_>, log: &mut CatalogLog) -> Result<()> {
-    let bytes = seal_as("a catalog", WITH_CATALOG_LOG, &log.tail)?;
+    let bytes = seal("a catalog", WITH_CATALOG_LOG, &log.tail)?;
     log.files.push(draft.write_edits(&bytes, log.tail.len() as u64)?);
     log.tail.clear();
     Ok(())

@@ -146,7 +146,7 @@ impl Inventory {
             let name = stream.name(kind);
             let is_there = match disk.find(&name, stamp)? {
                 // Only a log grows.
-                Some(file) if !matches!(kind, Kind::Log(..)) => Stamp::of(&name, &*file)? == stamp,
+                Some(file) if !matches!(kind, Kind::Log(_)) => Stamp::of(&name, &*file)? == stamp,
                 Some(file) => has_all(&*file, samples.iter().filter(|sample| sample.file == kind))
                     .map_err(JournalError::disk("read", &name))?,
                 None => false,
@@ -167,10 +167,10 @@ impl Inventory {
         let check = self.checks.fetch_add(1, Relaxed);
         let groups = if has_history { files.len() / CHECKED_MAX + 1 } else { 1 };
         let waits = |kind: Kind| match kind {
-            Kind::Rows(number, _) | Kind::Catalog(number) => {
+            Kind::Rows(number) | Kind::Catalog(number) => {
                 number as usize % groups != check % groups
             }
-            Kind::Log(..) | Kind::Manifest | Kind::Position => false,
+            Kind::Log(_) | Kind::Manifest | Kind::Position | Kind::Old(_) => false,
         };
         let due = files.iter().filter(|(kind, _)| !waits(**kind));
         due.filter_map(|(kind, stamp)| Some((*kind, (*stamp)?))).collect()

@@ -19,24 +19,21 @@
 //! why an error there fails the journal: the running node cannot know which files are obsolete.
 
 pub(crate) mod changes;
-pub(crate) mod compat;
 pub(crate) mod draft;
 mod edits;
 pub(crate) mod inventory;
 pub(crate) mod tidy;
 
 use crate::checkpoint::changes::Changes;
-use crate::checkpoint::compat::Filling;
 use crate::checkpoint::draft::{AllSeries, Draft};
 use crate::checkpoint::tidy::Leftovers;
 use crate::cold::{ColdCopy, ColdFiles, News, Patch};
 use crate::copies::{CopyState, Holes, before_holes};
 use crate::error::{JournalError, Result};
-use crate::format::manifest::{Manifest, Retained, SavedCopy, SavedProducer, Ticks};
-use crate::format::names::{Format, Kind, Stream};
+use crate::format::manifest::{Manifest, Retained, SavedCopy, SavedProducer};
+use crate::format::names::{Kind, Stream};
 use crate::repair::scrub::{Scrubber, note_damage};
 use crate::shared::{Log, Shared, Worker};
-use crate::slices::catalog::Catalog;
 use crate::slices::plan::{self, Budget};
 use crate::slices::sums::Sums;
 use crate::slices::window::{self, Outside};
@@ -70,8 +67,6 @@ pub(crate) struct Image {
     /// Counts the images of an incarnation from one.
     pub number: u64,
     pub position: u64,
-    /// The format of the log from that position on.
-    pub format: Format,
     /// Why no file of the log begins at that position, so that the image cannot be saved.
     pub obstacle: Option<JournalError>,
     pub copies: Vec<(PartitionId, CopyState, PartitionImage)>,
@@ -95,7 +90,6 @@ struct Built {
     /// Its catalog is only a [window](mod@window).
     manifest: Manifest,
     outside: Outside,
-    filling: Filling,
     cold: BTreeMap<PartitionId, ColdCopy>,
 }
 
@@ -112,7 +106,6 @@ pub struct Checkpointer {
     pub(crate) is_first: bool,
     /// The cuts and deletions since `manifest`. They add up while checkpoints fail.
     changes: Changes,
-    filling: Filling,
     writer: Option<SliceWriter>,
     leftovers: Leftovers,
     scrubber: Scrubber,
@@ -124,7 +117,7 @@ pub struct Checkpointer {
     released_at: Option<Nanos>,
     /// Whether the last checkpoint has left upkeep undone; see [`plan`].
     has_upkeep: bool,
-    /// When to ask the shard for an image, for upkeep or for the conversion to format 2.
+    /// When to ask the shard for an image for upkeep.
     request_at: Option<Nanos>,
     /// The bytes of the smallest job that is left, or the room in which a checkpoint has failed. No
     /// image is requested until the [room](Self::room) is 1.5 times that.
@@ -142,12 +135,12 @@ impl Checkpointer {
         manifest: Option<Manifest>,
     ) -> Result<Self> {
         let is_first = !shared.is_complete();
-        let manifest = manifest.unwrap_or_else(|| Manifest::empty(shared.format()));
+        let manifest = manifest.unwrap_or_default();
         let mut leftovers = Leftovers::default();
         leftovers.list(&shared, &shared.logs[shard], &manifest)?;
         leftovers.tidy(&shared, &shared.logs[shard], &manifest, false)?;
-        let sums = manifest.catalog().map(|it| Sums::of(it, shared.grain)).unwrap_or_default();
-        let has_upkeep = manifest.catalog().is_some_and(|it| plan::may_free_room(it, &sums));
+        let sums = Sums::of(&manifest.catalog, shared.grain);
+        let has_upkeep = plan::may_free_room(&manifest.catalog, &sums);
         let checkpointer = Self {
             sums,
             has_upkeep,
@@ -158,7 +151,6 @@ impl Checkpointer {
             manifest,
             is_first,
             changes: Changes::default(),
-            filling: Filling::new(),
             writer: None,
             leftovers,
             scrubber: Scrubber::default(),
@@ -173,8 +165,8 @@ impl Checkpointer {
     }
 
     fn note_usage(&self) {
-        let usage = self.manifest.catalog().map(|catalog| Usage::of(catalog, &self.sums));
-        *self.shared.logs[self.shard].usage.locked() = usage.unwrap_or_default();
+        let usage = Usage::of(&self.manifest.catalog, &self.sums);
+        *self.shared.logs[self.shard].usage.locked() = usage;
     }
 
     /// Asserts the invariants of the manifest, and that the other workers know the same manifest.
@@ -185,12 +177,10 @@ impl Checkpointer {
     pub fn check(&self) {
         let log = &self.shared.logs[self.shard];
         self.manifest.check();
-        if let Some(catalog) = self.manifest.catalog() {
-            assert_eq!(self.sums, Sums::of(catalog, self.shared.grain), "the sums are up to date");
-        }
+        let sums = Sums::of(&self.manifest.catalog, self.shared.grain);
+        assert_eq!(self.sums, sums, "the sums are up to date");
         assert_eq!(log.checkpoint.load(Relaxed), self.manifest.position);
         assert_eq!(log.has_history.load(Relaxed), self.manifest.history.is_some());
-        assert!(self.manifest.format() <= self.shared.format(), "the root announces each format");
     }
 
     /// Writes a checkpoint, if there is an image. Returns the time until the next step; `None`
@@ -274,30 +264,21 @@ impl Checkpointer {
         let pressure = shared.pressure();
         self.has_upkeep |= log.usage.locked().has_work(pressure);
         log.lacks_room_for_upkeep.store(self.has_upkeep && !self.has_more_room()?, Relaxed);
-        if !self.has_upkeep && self.manifest.format() >= shared.format() {
+        if !self.has_upkeep {
             self.request_at = None;
         } else if self.request_at.is_none_or(|due| now >= due) {
             let has_waited = self.request_at.replace(now.after(RETRY_AFTER)).is_some();
-            if (has_waited || !self.has_upkeep) && self.has_more_room()? {
+            if has_waited && self.has_more_room()? {
                 log.is_checkpoint_owed.store(true, Relaxed);
                 log.wake(Worker::Shard);
-            } else if !has_waited && !self.has_upkeep {
-                tracing::warn!(
-                    "the journal keeps format 1 until its disk has room for both formats"
-                );
             }
         }
         Ok(())
     }
 
-    /// The free bytes for work that can wait. A conversion leaves the whole reserve, so that no
-    /// tick is refused for it. Upkeep frees room, and so goes on when the disk is full.
+    /// The free bytes for upkeep. It frees room, and so goes on when the disk is full.
     fn room(&self) -> Result<u64> {
-        let kept = match self.manifest.format() {
-            Format::One => self.shared.reserve + self.shared.counters().checkpoint_bytes,
-            Format::Two => self.shared.upkeep_reserve(),
-        };
-        Ok(self.shared.free()?.saturating_sub(kept))
+        Ok(self.shared.free()?.saturating_sub(self.shared.upkeep_reserve()))
     }
 
     fn has_checkpoint_failed(&self) -> bool {
@@ -321,14 +302,13 @@ impl Checkpointer {
             let bytes = built.manifest.seal(&name)?;
             Ok((shared.disk.prepare(&name, &bytes)?, bytes, built))
         });
-        let (stamp, bytes, Built { manifest, outside, filling, cold }) =
-            prepared.or_else(|error| {
-                // The manifest on the disk is the old one for sure, so the new files are of no use.
-                self.leftovers.list(&shared, log, &self.manifest)?;
-                self.leftovers.tidy(&shared, log, &self.manifest, false)?;
-                self.bytes_needed = self.room()?;
-                Err(error)
-            })?;
+        let (stamp, bytes, Built { manifest, outside, cold }) = prepared.or_else(|error| {
+            // The manifest on the disk is the old one for sure, so the new files are of no use.
+            self.leftovers.list(&shared, log, &self.manifest)?;
+            self.leftovers.tidy(&shared, log, &self.manifest, false)?;
+            self.bytes_needed = self.room()?;
+            Err(error)
+        })?;
         assert!(
             (self.manifest.position..=log.written.load(Relaxed)).contains(&manifest.position),
             "a manifest is replaced only by a later one within the log"
@@ -343,7 +323,6 @@ impl Checkpointer {
         log.note_manifest(&self.manifest);
         let news_of = |(id, cold)| self.news_of(id, &cold, changed.get(&id).copied());
         news.extend(cold.into_iter().filter_map(news_of));
-        self.filling = filling;
         if self.has_checkpoint_failed() {
             self.leftovers.list(&shared, log, &self.manifest)?;
         }
@@ -359,12 +338,8 @@ impl Checkpointer {
 
     /// Goes on from a committed manifest. Returns what [`Outside::close`] does.
     fn adopt(&mut self, next: Manifest, outside: &Outside) -> BTreeMap<PartitionId, usize> {
-        let before = core::mem::replace(&mut self.manifest, next);
-        let Ticks::Slices(catalog) = &mut self.manifest.ticks else { return BTreeMap::new() };
-        let whole = match before.ticks {
-            Ticks::Slices(whole) => whole,
-            Ticks::Layers(_) => Catalog::default(),
-        };
+        let whole = core::mem::replace(&mut self.manifest, next).catalog;
+        let catalog = &mut self.manifest.catalog;
         let window = core::mem::replace(catalog, whole);
         outside.close(window, catalog, &mut self.sums, self.shared.grain)
     }
@@ -378,7 +353,7 @@ impl Checkpointer {
         changed_from: Option<usize>,
     ) -> Option<News> {
         let log = &self.shared.logs[self.shard];
-        let catalog = self.manifest.catalog()?;
+        let catalog = &self.manifest.catalog;
         let slices = catalog.slices_of(partition);
         let masks = catalog.masks_of(partition);
         // Holes that a start has found are repaired in memory, so eviction must stop before them.
@@ -437,7 +412,6 @@ impl Checkpointer {
         }
         let shared = &*self.shared;
         let old = &self.manifest;
-        let allows_log = old.catalog_log.is_some() || shared.allows_catalog_log.load(Relaxed);
         let mut draft = Draft {
             shared,
             log,
@@ -447,51 +421,37 @@ impl Checkpointer {
             lost: log.inventory.lost(),
             copies,
             next_file: old.next_file,
-            has_catalog_log: has_history && allows_log,
+            has_catalog_log: has_history,
             cold,
         };
-        let mut catalog_log = None;
-        let mut outside = Outside::default();
-        let (ticks, filling) = match &old.ticks {
-            Ticks::Layers(layers) if image.format == Format::One || !self.has_more_room()? => {
-                let (layers, filling) =
-                    compat::write(&mut draft, layers, &self.filling, series, image.rows)?;
-                (Ticks::Layers(layers), filling)
-            }
-            _ => {
-                let budget = self.budget(&draft, image.position)?;
-                let mut catalog;
-                (catalog, outside) = window::open(&draft, budget.pressure);
-                let left = plan::choose(&draft, &series, &mut catalog, &outside, budget);
-                self.has_upkeep = left.is_some();
-                if !self.has_checkpoint_failed() {
-                    self.bytes_needed = left.unwrap_or(0);
-                }
-                let mut writer = self.writer.take().unwrap_or_else(|| SliceWriter::new(shared));
-                writer.write(&mut draft, series, &mut catalog, &outside)?;
-                self.writer = Some(writer);
-                if draft.cold.values().any(|copy| copy.has_new_holes) {
-                    catalog.retired.extend(retire_damaged(shared, log));
-                }
-                catalog.holes =
-                    if Defect::HoleForgotten.planted() { Holes::new() } else { image.holes };
-                if draft.has_catalog_log {
-                    catalog_log = Some(edits::write(&mut draft, &catalog, &outside, self.room()?)?);
-                }
-                (Ticks::Slices(catalog), Filling::new())
-            }
-        };
+        let budget = self.budget(&draft, image.position)?;
+        let (mut catalog, outside) = window::open(&draft, budget.pressure);
+        let left = plan::choose(&draft, &series, &mut catalog, &outside, budget);
+        self.has_upkeep = left.is_some();
+        if !self.has_checkpoint_failed() {
+            self.bytes_needed = left.unwrap_or(0);
+        }
+        let mut writer = self.writer.take().unwrap_or_else(|| SliceWriter::new(shared));
+        writer.write(&mut draft, series, &mut catalog, &outside)?;
+        self.writer = Some(writer);
+        if draft.cold.values().any(|copy| copy.has_new_holes) {
+            catalog.retired.extend(retire_damaged(shared, log));
+        }
+        catalog.holes = if Defect::HoleForgotten.planted() { Holes::new() } else { image.holes };
+        let catalog_log =
+            has_history.then(|| edits::write(&mut draft, &catalog, &outside, self.room()?));
+        let catalog_log = catalog_log.transpose()?;
         let Draft { mut copies, next_file, cold, .. } = draft;
         let holed = cold.iter().filter(|(_, copy)| !copy.holes.is_empty());
-        let history = (has_history && matches!(ticks, Ticks::Slices(_)))
-            .then(|| holed.map(|(id, copy)| (*id, copy.holes.clone())).collect());
+        let history =
+            has_history.then(|| holed.map(|(id, copy)| (*id, copy.holes.clone())).collect());
         for copy in copies.values_mut() {
             copy.retained.take_if(|retained| retained.kept_from <= 1 && !image.has_retention);
         }
         let Image { position, producers, .. } = image;
         let manifest =
-            Manifest { position, copies, producers, ticks, next_file, history, catalog_log };
-        Ok(Built { manifest, outside, filling, cold })
+            Manifest { position, copies, producers, catalog, next_file, history, catalog_log };
+        Ok(Built { manifest, outside, cold })
     }
 }
 
@@ -502,7 +462,7 @@ fn retire_damaged(shared: &Shared, log: &Log) -> Vec<u64> {
     let mut own = Vec::new();
     for file in names.iter().flatten().filter_map(|name| Stream::of(name)) {
         match file {
-            (stream, Kind::Rows(number, _)) if stream == log.stream => own.push(number),
+            (stream, Kind::Rows(number)) if stream == log.stream => own.push(number),
             (stream, _) => shared.root.locked().damaged.push((stream.generation, stream.shard)),
         }
     }

@@ -5,7 +5,7 @@
 
 use crate::error::Result;
 use crate::format::manifest::Manifest;
-use crate::format::names::{Format, Kind};
+use crate::format::names::Kind;
 use crate::shared::{Log, Shared};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -24,9 +24,11 @@ struct Leftover {
 
 fn is_obsolete(manifest: &Manifest, kind: Kind) -> bool {
     match kind {
-        Kind::Log(..) => kind < manifest.first_log(),
-        Kind::Rows(..) | Kind::Catalog(_) => manifest.file(kind).is_none(),
+        Kind::Log(start) => start < manifest.position,
+        Kind::Rows(_) | Kind::Catalog(_) => manifest.file(kind).is_none(),
         Kind::Manifest | Kind::Position => false,
+        // A conversion was killed after its commit.
+        Kind::Old(_) => true,
     }
 }
 
@@ -64,13 +66,13 @@ impl Leftovers {
         });
         let spare = forgotten.iter().find(|(kind, stamp)| {
             let has_size = stamp.is_some_and(|stamp| stamp.size / shared.interval == 1);
-            keeps_spare && has_size && matches!(kind, Kind::Log(_, Format::Two))
+            keeps_spare && has_size && matches!(kind, Kind::Log(_))
         });
         let spare = spare.map(|(kind, _)| log.stream.name(*kind));
         log.spare.locked().clone_from(&spare);
         self.expect_none(log);
         for (kind, stamp) in forgotten {
-            let is_log = matches!(kind, Kind::Log(..));
+            let is_log = matches!(kind, Kind::Log(_));
             let passing_bytes = stamp.filter(|_| !is_log).map_or(0, |stamp| stamp.size);
             log.passing_bytes.fetch_add(passing_bytes, Relaxed);
             self.0.insert(log.stream.name(kind), Leftover { kind, passing_bytes });
@@ -85,7 +87,7 @@ impl Leftovers {
         log: &Log,
         manifest: &Manifest,
     ) -> Result<()> {
-        self.remove(shared, log, manifest, |_, kind| matches!(kind, Kind::Rows(..)))
+        self.remove(shared, log, manifest, |_, kind| matches!(kind, Kind::Rows(_)))
     }
 
     /// Removes or sets aside the chosen files, unless a reader holds them.
@@ -98,13 +100,13 @@ impl Leftovers {
     ) -> Result<()> {
         assert_eq!(manifest.position, log.checkpoint.load(Relaxed), "the manifest is committed");
         let is_held = |number| log.cold.get().is_some_and(|cold| cold.is_held(log.stream, number));
-        let is_retired = |number| manifest.catalog().is_some_and(|it| it.retired.contains(&number));
+        let is_retired = |number| manifest.catalog.retired.contains(&number);
         // A later checkpoint reuses the numbers of one that has failed.
         self.0.retain(|_, file| is_obsolete(manifest, file.kind));
         for (name, file) in self.0.clone().into_iter().filter(|it| is_chosen(&it.0, it.1.kind)) {
             match file.kind {
-                Kind::Rows(number, _) if is_held(number) => continue,
-                Kind::Rows(number, _) if is_retired(number) => {
+                Kind::Rows(number) if is_held(number) => continue,
+                Kind::Rows(number) if is_retired(number) => {
                     let names = shared.disk.names()?;
                     if names.contains(&name) {
                         shared.disk.set_aside(&name, &names)?;

@@ -1,7 +1,7 @@
 //! Reads pages and chunks for the readers of a store, on their threads.
 
 use crate::disk::{Disk, unreadable};
-use crate::format::names::{Format, Kind, Stream, stored};
+use crate::format::names::{Kind, Stream, stored};
 use crate::slices::catalog::FiledSlice;
 use crate::slices::slice::{Part, Slice};
 use crate::slices::unindexed::Unindexed;
@@ -150,7 +150,7 @@ impl ColdFiles {
         let slices = all.iter().map(|&FiledSlice { file: number, slice, .. }| {
             let known = held.entry((stream, number)).or_default();
             let file = known.upgrade().unwrap_or_else(|| {
-                let name = stream.name(Kind::Rows(number, Format::Two));
+                let name = stream.name(Kind::Rows(number));
                 let name = stored(self.salvaged.as_ref(), name);
                 let file = Arc::new(File { key: (stream, number), name, all: self.clone() });
                 *known = Arc::downgrade(&file);

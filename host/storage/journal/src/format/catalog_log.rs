@@ -36,6 +36,12 @@ pub(crate) enum Edit {
 }
 
 impl CatalogLog {
+    /// A log of a whole catalog that needs no file.
+    pub fn of(catalog: &Catalog) -> Self {
+        let tail = Edit::between(&Catalog::default(), catalog, &Outside::default()).collect();
+        Self { files: Vec::new(), tail }
+    }
+
     /// The number of its edits.
     pub fn edits(&self) -> u64 {
         self.files.iter().map(|file| file.rows).fold(self.tail.len() as u64, u64::saturating_add)

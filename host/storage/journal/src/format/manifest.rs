@@ -2,13 +2,14 @@
 //!
 //! The fields never change within a format.
 
-use crate::checkpoint::compat::Layer;
 use crate::copies::{CopyState, Holes};
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
 use crate::format::catalog_log::{CatalogLog, Edit};
-use crate::format::names::{Format, Kind};
-use crate::format::sealed::{Unsealed, WITH_CATALOG_LOG, WITH_HISTORY, seal_as, unseal_with};
+use crate::format::names::Kind;
+use crate::format::sealed::{FORMAT, Unsealed, WITH_CATALOG_LOG, seal, unseal_with};
+use crate::old;
+use crate::old::read::Layer;
 use crate::slices::catalog::Catalog;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -24,22 +25,23 @@ use zepto_store::Left;
 /// by retention. No real table has this bit, so earlier releases ignore the entry.
 const FORGOTTEN: u16 = 1 << 15;
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Manifest<T = Ticks> {
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Manifest<T = Catalog> {
     /// The position at which the log goes on.
     pub position: u64,
     pub copies: BTreeMap<PartitionId, SavedCopy>,
     /// The producers of the shard, the least recently seen first.
     pub producers: Vec<SavedProducer>,
-    pub ticks: T,
+    /// Where the ticks are. Only format 1 has another type here.
+    pub catalog: T,
     /// The number of the next file with ticks or edits.
     pub next_file: u64,
     /// The cold holes, if the store has history. Then only masks hide ticks of the slices. Without
     /// history, the manifest ends before this.
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub history: Option<Holes>,
-    /// With history in format 4. The log then has the files, slices and masks of the catalog, and
-    /// these are stored nowhere else.
+    /// With history. The log then has the files, slices and masks of the catalog, and these are
+    /// stored nowhere else. A manifest of format 3 ends before this, and has its whole catalog.
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub catalog_log: Option<CatalogLog>,
 }
@@ -47,17 +49,10 @@ pub(crate) struct Manifest<T = Ticks> {
 /// A manifest from the disk.
 pub(crate) struct Read {
     pub manifest: Manifest,
+    /// What a manifest of format 1 has instead of a catalog.
+    pub layers: Option<Vec<Layer>>,
     /// What is wrong with those of its files in which one of the two copies is damaged.
     pub flaws: BTreeMap<Kind, String>,
-}
-
-/// Where the ticks are. The format of the manifest tells which kind it has.
-#[derive(Clone, Debug, Serialize)]
-#[serde(untagged)]
-pub(crate) enum Ticks {
-    /// The oldest first. A series has higher sequences in each of them than in those before.
-    Layers(Vec<Layer>),
-    Slices(Catalog),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -146,40 +141,14 @@ impl Retained {
     }
 }
 
-impl<T> Manifest<T> {
-    fn tagged(self, tag: fn(T) -> Ticks) -> Manifest {
-        let Self { position, copies, producers, ticks, next_file, history, catalog_log } = self;
-        Manifest { position, copies, producers, ticks: tag(ticks), next_file, history, catalog_log }
-    }
-}
-
 impl Manifest {
-    pub fn empty(format: Format) -> Self {
-        let ticks = match format {
-            Format::One => Ticks::Layers(Vec::new()),
-            Format::Two => Ticks::Slices(Catalog::default()),
-        };
-        Self {
-            position: 0,
-            copies: BTreeMap::new(),
-            producers: Vec::new(),
-            ticks,
-            next_file: 0,
-            history: None,
-            catalog_log: None,
-        }
-    }
-
     /// Asserts what holds for each manifest that a checkpoint writes. A start does not call this:
     /// no content of a file may make it panic.
     pub fn check(&self) {
         for (_, file) in self.files() {
             assert!(file.number < self.next_file, "the next file has an unused number");
         }
-        let Some(catalog) = self.catalog() else {
-            assert!(self.history.is_none(), "history needs slices");
-            return;
-        };
+        let catalog = &self.catalog;
         catalog.check();
         if self.catalog_log.is_some() {
             assert!(self.history.is_some(), "only a history has a log for its catalog");
@@ -192,28 +161,25 @@ impl Manifest {
         }
     }
 
-    /// The log files that sort before this one are obsolete.
-    pub fn first_log(&self) -> Kind {
-        Kind::Log(self.position, self.format())
-    }
-
     pub fn seal(&self, name: &str) -> Result<Vec<u8>> {
-        let Some(catalog) = self.catalog().filter(|_| self.catalog_log.is_some()) else {
-            let format = if self.history.is_some() { WITH_HISTORY } else { self.format() as u32 };
-            return seal_as(name, format, self);
-        };
+        let Self { position, copies, producers, catalog, next_file, history, catalog_log } = self;
+        assert_eq!(history.is_some(), catalog_log.is_some(), "a history is written with a log");
+        if history.is_none() {
+            return seal(name, FORMAT, self);
+        }
         let unlogged = catalog.unlogged();
-        let Self { position, copies, producers, next_file, history, catalog_log, .. } = self;
         let fields = (position, copies, producers, unlogged, next_file, history, catalog_log);
-        seal_as(name, WITH_CATALOG_LOG, &fields)
+        seal(name, WITH_CATALOG_LOG, &fields)
     }
 
     /// Reads a manifest, with the files of its catalog. `name_of` tells their names on the disk.
     pub fn read(disk: &(dyn Disk + 'static), name_of: impl Fn(Kind) -> String) -> Result<Read> {
         let name = name_of(Kind::Manifest);
-        let Unsealed { value: mut manifest, flaw, .. } = Self::unseal(&name, &disk.read(&name)?)?;
+        let Unsealed { value: (mut manifest, layers), flaw } =
+            Self::unseal(&name, &disk.read(&name)?)?;
         let mut flaws = BTreeMap::from_iter(flaw.map(|flaw| (Kind::Manifest, flaw)));
-        if let (Some(log), Ticks::Slices(catalog)) = (&manifest.catalog_log, &mut manifest.ticks) {
+        if let Some(log) = &manifest.catalog_log {
+            let catalog = &mut manifest.catalog;
             let is_empty = catalog.entries() == 0 && catalog.slices.is_empty();
             if manifest.history.is_none() || !is_empty {
                 return Err(JournalError::damaged(&name, "its fields do not fit together"));
@@ -228,51 +194,33 @@ impl Manifest {
             Edit::apply_all(&name, &log.tail, catalog)?;
             catalog.prune();
         }
-        Ok(Read { manifest, flaws })
+        Ok(Read { manifest, layers, flaws })
     }
 
-    fn unseal(name: &str, bytes: &[u8]) -> Result<Unsealed<Self>> {
-        unseal_with(name, bytes, |format, body| match format {
-            Format::One => Ok(Manifest::tagged(decoding::first(body)?, Ticks::Layers)),
-            Format::Two => {
-                let (manifest, rest) = decoding::take(body)?;
-                let (history, rest) = take_optional(rest)?;
-                let (catalog_log, _) = take_optional(rest)?;
-                Ok(Self { history, catalog_log, ..Manifest::tagged(manifest, Ticks::Slices) })
+    fn unseal(name: &str, bytes: &[u8]) -> Result<Unsealed<(Self, Option<Vec<Layer>>)>> {
+        unseal_with(name, bytes, |format, body| {
+            if format == old::FORMAT {
+                let (manifest, layers) = old::read::manifest(body)?;
+                return Ok((manifest, Some(layers)));
             }
+            let (manifest, rest) = decoding::take::<Self>(body)?;
+            let (history, rest) = take_optional(rest)?;
+            let (catalog_log, _) = take_optional(rest)?;
+            Ok((Self { history, catalog_log, ..manifest }, None))
         })
-    }
-
-    pub fn format(&self) -> Format {
-        if self.catalog().is_some() { Format::Two } else { Format::One }
-    }
-
-    pub fn catalog(&self) -> Option<&Catalog> {
-        match &self.ticks {
-            Ticks::Layers(_) => None,
-            Ticks::Slices(catalog) => Some(catalog),
-        }
     }
 
     /// The files with ticks.
     pub fn files(&self) -> impl Iterator<Item = (Kind, SavedFile)> {
-        let (layers, slices): (&[Layer], &[SavedFile]) = match &self.ticks {
-            Ticks::Layers(layers) => (layers, &[]),
-            Ticks::Slices(catalog) => (&[], &catalog.files),
-        };
-        let all = layers.iter().flat_map(|layer| &layer.files).chain(slices);
-        all.map(|file| (Kind::Rows(file.number, self.format()), *file))
+        self.catalog.files.iter().map(|file| (Kind::Rows(file.number), *file))
     }
 
     /// A file with ticks or edits, if the manifest names it.
     pub fn file(&self, kind: Kind) -> Option<SavedFile> {
-        match (kind, &self.ticks) {
-            (Kind::Rows(number, Format::Two), Ticks::Slices(catalog)) => catalog.file(number),
-            (Kind::Catalog(number), _) => {
-                SavedFile::find(&self.catalog_log.as_ref()?.files, number)
-            }
-            (_, Ticks::Slices(_)) => None,
-            (_, Ticks::Layers(_)) => self.files().find(|it| it.0 == kind).map(|it| it.1),
+        match kind {
+            Kind::Rows(number) => self.catalog.file(number),
+            Kind::Catalog(number) => SavedFile::find(&self.catalog_log.as_ref()?.files, number),
+            _ => None,
         }
     }
 

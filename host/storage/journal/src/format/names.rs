@@ -1,34 +1,17 @@
 //! The names of the files.
 //!
 //! All files of a shard begin with its *stream*: the generation of the journal, and the number of
-//! the shard. A node begins a new generation with another number of shards, and after damage to a
-//! log or a manifest.
+//! the shard. A node begins a new generation with another number of shards, after damage to a log or
+//! a manifest, and to migrate from format 1.
 
+use crate::old::OldFile;
 use std::collections::BTreeSet;
 use zepto_core::hash::mix;
-use zepto_core::version::Version;
 
 /// The file that says which generation is the current one.
 pub(crate) const ROOT: &str = "journal";
 /// The name prefix of a damaged file that is kept for the operator.
 pub(crate) const DAMAGED: &str = "damaged-";
-
-/// The format of a file. A journal that is being converted has files of both.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Format {
-    /// Records of 64 bytes, and checkpoints in Parquet.
-    #[default]
-    One = 1,
-    /// Dense records, and checkpoints in chunks.
-    Two = 2,
-}
-
-impl Format {
-    /// The newest format that all programs of a cluster can read.
-    pub fn of(version: Version) -> Self {
-        if version.has_chunks() { Self::Two } else { Self::One }
-    }
-}
 
 /// The files of one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,13 +24,25 @@ pub(crate) struct Stream {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     /// Blocks from this position on.
-    Log(u64, Format),
+    Log(u64),
     /// Ticks of a checkpoint, with this number.
-    Rows(u64, Format),
+    Rows(u64),
     /// Edits of the catalog, with this number.
     Catalog(u64),
     Manifest,
     Position,
+    /// A file of format 1. Only a start and a salvage meet it.
+    Old(OldFile),
+}
+
+impl Kind {
+    /// The position of the first block, if the file is a part of a log.
+    pub fn log_start(self) -> Option<u64> {
+        match self {
+            Self::Log(start) | Self::Old(OldFile::Log(start)) => Some(start),
+            _ => None,
+        }
+    }
 }
 
 impl Stream {
@@ -58,11 +53,10 @@ impl Stream {
         let numbers = numbers?;
         let (&[generation, shard], rest) = numbers.split_first_chunk()?;
         let kind = match (rest, ending) {
-            (&[position], "log") => Kind::Log(position, Format::One),
-            (&[position], "blocks") => Kind::Log(position, Format::Two),
-            (&[number], "parquet") => Kind::Rows(number, Format::One),
-            (&[number], "ticks") => Kind::Rows(number, Format::Two),
+            (&[position], "blocks") => Kind::Log(position),
+            (&[number], "ticks") => Kind::Rows(number),
             (&[number], "catalog") => Kind::Catalog(number),
+            (&[number], _) => Kind::Old(OldFile::of(number, ending)?),
             ([], "manifest" | "manifest.new") => Kind::Manifest,
             ([], "position" | "position.new") => Kind::Position,
             _ => return None,
@@ -81,19 +75,18 @@ impl Stream {
     /// The stream of a file that was set aside with all others of its stream.
     pub fn of_damaged(name: &str) -> Option<Self> {
         let (stream, kind) = Self::of(name.strip_prefix(DAMAGED)?)?;
-        (!matches!(kind, Kind::Rows(_, Format::Two))).then_some(stream)
+        (!matches!(kind, Kind::Rows(_))).then_some(stream)
     }
 
     pub fn name(self, kind: Kind) -> String {
         let Self { generation, shard } = self;
         match kind {
-            Kind::Log(start, Format::One) => format!("{generation}-{shard}-{start:016}.log"),
-            Kind::Log(start, Format::Two) => format!("{generation}-{shard}-{start:016}.blocks"),
-            Kind::Rows(number, Format::One) => format!("{generation}-{shard}-{number:06}.parquet"),
-            Kind::Rows(number, Format::Two) => format!("{generation}-{shard}-{number:06}.ticks"),
+            Kind::Log(start) => format!("{generation}-{shard}-{start:016}.blocks"),
+            Kind::Rows(number) => format!("{generation}-{shard}-{number:06}.ticks"),
             Kind::Catalog(number) => format!("{generation}-{shard}-{number:06}.catalog"),
             Kind::Manifest => format!("{generation}-{shard}.manifest"),
             Kind::Position => format!("{generation}-{shard}.position"),
+            Kind::Old(file) => format!("{generation}-{shard}-{}", file.name()),
         }
     }
 

@@ -3,8 +3,8 @@
 
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
-use crate::format::names::{Format, ROOT, Stream};
-use crate::format::sealed::{Unsealed, seal, unseal};
+use crate::format::names::{ROOT, Stream};
+use crate::format::sealed::{FORMAT, Unsealed, seal, unseal};
 use crate::repair::carry;
 use serde::{Deserialize, Serialize};
 use zepto_core::journaled::IncarnationRecord;
@@ -30,16 +30,11 @@ pub(crate) struct Root {
     /// Generations and shards whose files are set aside. They are renamed, and never removed,
     /// unless the current generation has the same file.
     pub damaged: Vec<(u64, u16)>,
-    /// The newest format that a file may have. It is stored in the header of the root file, so
-    /// earlier programs refuse the journal before they misread it.
-    #[serde(skip)]
-    pub format: Format,
 }
 
 impl Root {
     pub fn read(disk: &(dyn Disk + 'static)) -> Result<Unsealed<Self>> {
-        let mut root: Unsealed<Self> = unseal(ROOT, &disk.read(ROOT)?)?;
-        root.value.format = root.format;
+        let root: Unsealed<Self> = unseal(ROOT, &disk.read(ROOT)?)?;
         let Self { bits, shards, generation, .. } = root.value;
         let fits = (1..=PARTITION_BITS_MAX).contains(&bits)
             && (shards == 0 || shards.is_power_of_two() && shards <= SHARDS_MAX)
@@ -68,7 +63,7 @@ impl Root {
     }
 
     pub fn write(&self, disk: &(dyn Disk + 'static)) -> Result<()> {
-        disk.replace(ROOT, &seal(ROOT, self.format, self)?).map(drop)
+        disk.replace(ROOT, &seal(ROOT, FORMAT, self)?).map(drop)
     }
 
     /// Removes the files of other generations. Call it once this root is on the disk: then the

@@ -5,32 +5,26 @@
 //! the format (8), and the value in postcard. Numbers are little-endian.
 
 use crate::error::{JournalError, Result};
-use crate::format::names::Format;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 use zepto_core::decoding::{self, Malformed};
 
 const MAGIC: &[u8; 8] = b"zeptojnl";
-/// The format of a manifest with history, which earlier programs must refuse. Its files have
-/// format 2.
-pub(crate) const WITH_HISTORY: u32 = 3;
-/// The format of a manifest with history whose catalog is a log, and of the files of that log.
+/// The format of the root, of logs, of files with ticks, and of a manifest without history.
+pub const FORMAT: u32 = 2;
+/// The format of a manifest with history, whose catalog is a log, and of the files of that log.
+/// No format is newer.
 pub(crate) const WITH_CATALOG_LOG: u32 = 4;
 
 /// A value from a file.
 pub(crate) struct Unsealed<T> {
     pub value: T,
-    pub format: Format,
     /// What is wrong with the file, if one of its copies is damaged.
     pub flaw: Option<String>,
 }
 
-pub(crate) fn seal(name: &str, format: Format, value: &impl Serialize) -> Result<Vec<u8>> {
-    seal_as(name, format as u32, value)
-}
-
-pub(crate) fn seal_as(name: &str, format: u32, value: &impl Serialize) -> Result<Vec<u8>> {
+pub(crate) fn seal(name: &str, format: u32, value: &impl Serialize) -> Result<Vec<u8>> {
     let body = postcard::to_vec(value).map_err(|error| JournalError::damaged(name, error))?;
     let sum = xxh3_64_with_seed(&body, format.into()).to_le_bytes();
     let length = (body.len() as u64).to_le_bytes();
@@ -45,19 +39,17 @@ pub(crate) fn unseal<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<Un
 pub(crate) fn unseal_with<T>(
     name: &str,
     bytes: &[u8],
-    parse: impl FnOnce(Format, &[u8]) -> core::result::Result<T, Malformed>,
+    parse: impl FnOnce(u32, &[u8]) -> core::result::Result<T, Malformed>,
 ) -> Result<Unsealed<T>> {
     let (first, second) = bytes.split_at(bytes.len() / 2);
     let Some((format, body)) = copy(bytes).or_else(|| copy(second)) else {
         return Err(JournalError::damaged(name, "its checksum is wrong"));
     };
-    let format = match format {
-        1 => Format::One,
-        2 | WITH_HISTORY | WITH_CATALOG_LOG => Format::Two,
-        later => return Err(JournalError::Format(later)),
-    };
+    if !(1..=WITH_CATALOG_LOG).contains(&format) {
+        return Err(JournalError::Format(format));
+    }
     let value = parse(format, body).map_err(|error| JournalError::damaged(name, error))?;
-    Ok(Unsealed { value, format, flaw: (first != second).then(|| flaw_of(name)) })
+    Ok(Unsealed { value, flaw: (first != second).then(|| flaw_of(name)) })
 }
 
 /// The report about a file with one damaged copy.

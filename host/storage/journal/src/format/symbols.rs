@@ -5,13 +5,14 @@
 
 use crate::disk::{Disk, Stamp};
 use crate::error::{JournalError, Result};
-use crate::format::names::Format;
 use crate::format::sealed::{is_intact, seal, unseal, unseal_with};
 use core::ops::Range;
 use zepto_core::decoding;
 
 /// Names in a file. The last file has fewer, and is replaced when there are more.
 pub(crate) const FILE_NAMES: u32 = 1 << 14;
+/// The format in the seal of these files, whose bytes have never changed.
+const FORMAT: u32 = 1;
 
 /// The names of a control log.
 pub trait LoggedNames {
@@ -48,7 +49,7 @@ impl SymbolFiles {
             {
                 continue;
             }
-            let bytes = seal(&name, Format::One, &Vec::from_iter((first..end).map(name_of)))?;
+            let bytes = seal(&name, FORMAT, &Vec::from_iter((first..end).map(name_of)))?;
             let is_same = saved.is_none() && disk.read(&name).is_ok_and(|found| found == bytes);
             let stamp = if is_same { disk.stamp(&name) } else { disk.replace(&name, &bytes) };
             *saved = Some((end, stamp?));

@@ -1,18 +1,15 @@
 //! Reads the ticks of a checkpoint into a store.
 //!
-//! A damaged chunk leaves a *hole* in its copy, and costs no other tick. In format 1, a damaged
-//! file costs all its ticks, and nothing tells which ones they were.
+//! A damaged chunk leaves a *hole* in its copy, and costs no other tick.
 //!
 //! With history, only the ticks that may be unsettled are read. The others are cold.
 
-use crate::checkpoint::compat::Layer;
 use crate::cold::ColdFiles;
 use crate::copies::before_holes;
 use crate::disk::unreadable;
 use crate::error::{JournalError, Result};
-use crate::format::manifest::{Manifest, SavedCopy, SavedFile, Ticks};
-use crate::format::names::{Format, Kind};
-use crate::format::rows::RowsReader;
+use crate::format::manifest::{Manifest, SavedCopy};
+use crate::format::names::Kind;
 use crate::read::reading::{Reading, refused};
 use crate::read::recover::{Found, Recovered};
 use crate::slices::catalog::{Catalog, FiledSlice};
@@ -43,14 +40,7 @@ impl Reading<'_> {
     /// Loads the ticks of a manifest, whose copies must be open in the store. Files that leave
     /// holes are noted in its catalog as retired.
     pub fn load(&mut self, manifest: &mut Manifest, recovered: &mut Recovered) -> Result<()> {
-        if let Ticks::Layers(layers) = &manifest.ticks {
-            for (layer, file) in layers.iter().flat_map(|it| core::iter::repeat(it).zip(&it.files))
-            {
-                let loaded = self.load_rows(manifest, layer, file);
-                self.note(loaded)?;
-            }
-        }
-        let Ticks::Slices(catalog) = &mut manifest.ticks else { return Ok(()) };
+        let catalog = &mut manifest.catalog;
         let mut loading = Loading::default();
         let files = manifest.history.is_some().then(|| {
             let Found { disk, salvaged, .. } = self.found;
@@ -85,7 +75,7 @@ impl Reading<'_> {
             }
         }
         recovered.holed.extend((!loading.holed.is_empty()).then_some(self.stream.shard));
-        recovered.flawed.extend(loading.flaws.keys().map(|file| Kind::Rows(*file, Format::Two)));
+        recovered.flawed.extend(loading.flaws.keys().map(|file| Kind::Rows(*file)));
         recovered.damage.extend(loading.flaws.into_values());
         catalog.retired.extend(loading.holed);
         Ok(())
@@ -95,7 +85,7 @@ impl Reading<'_> {
     fn note_missing(&self, catalog: &Catalog, loading: &mut Loading) {
         let names = BTreeSet::from_iter(&self.found.names);
         for file in &catalog.files {
-            let name = self.stream.name(Kind::Rows(file.number, Format::Two));
+            let name = self.stream.name(Kind::Rows(file.number));
             if !names.contains(&name) {
                 loading
                     .flaws
@@ -253,24 +243,7 @@ impl Reading<'_> {
     }
 
     fn name_of(&self, file: u64) -> String {
-        self.found.stored(self.stream.name(Kind::Rows(file, Format::Two)))
-    }
-
-    fn load_rows(&mut self, manifest: &Manifest, layer: &Layer, file: &SavedFile) -> Result<()> {
-        let name = self.found.stored(self.stream.name(Kind::Rows(file.number, Format::One)));
-        let bytes = self.found.disk.read(&name)?;
-        if !file.matches(&bytes) {
-            return Err(JournalError::damaged(&name, "its checksum is wrong"));
-        }
-        let damaged = |error| JournalError::damaged(&name, error);
-        let mut reader = RowsReader::new(bytes).map_err(damaged)?;
-        while let Some(ticks) = reader.next().map_err(damaged)? {
-            self.replay
-                .load_rows(manifest, layer, ticks)
-                .map_err(|error| refused(&name, error, self.limit))?;
-        }
-        self.found.done.fetch_add(file.bytes, Relaxed);
-        Ok(())
+        self.found.stored(self.stream.name(Kind::Rows(file)))
     }
 }
 

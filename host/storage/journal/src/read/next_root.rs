@@ -82,9 +82,5 @@ pub(crate) fn next_root(
         boot: found.boot.clone(),
         is_stopped: false,
         damaged: damaged.collect(),
-        format: shards
-            .iter()
-            .map(|shard| shard.format)
-            .fold(old.format.max(setup.format), Ord::max),
     }
 }

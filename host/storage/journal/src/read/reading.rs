@@ -26,6 +26,7 @@ use crate::format::manifest::{Manifest, Read};
 use crate::format::names::{Kind, Stream};
 use crate::format::position::{Mark, SavedPositions};
 use crate::format::root::Root;
+use crate::old::{self, OldFile};
 use crate::read::recover::{Found, Recovered, ResumePoint};
 use crate::read::replay::Replay;
 use std::sync::atomic::Ordering::Relaxed;
@@ -86,20 +87,25 @@ impl<'a> Reading<'a> {
 
     fn read_files(&mut self, recovered: &mut Recovered) -> Result<Option<ResumePoint>> {
         let manifest = self.open_manifest();
-        let Some(Read { mut manifest, flaws }) = self.note(manifest)? else {
+        let Some(Read { mut manifest, layers, flaws }) = self.note(manifest)? else {
             return Ok(None);
         };
         // Each checkpoint writes the manifest anyway.
         recovered.flawed.extend(flaws.keys().filter(|kind| **kind != Kind::Manifest));
         recovered.damage.extend(flaws.into_values());
-        recovered.format = recovered.format.max(manifest.format());
-        self.load(&mut manifest, recovered)?;
-        self.is_loaded = self.damage.is_empty() && manifest.catalog().is_some();
+        let mut first = Kind::Log(manifest.position);
+        if let Some(layers) = layers {
+            recovered.has_old_files = true;
+            first = Kind::Old(OldFile::Log(manifest.position));
+            old::read::load(self, &manifest, &layers)?;
+        } else {
+            self.load(&mut manifest, recovered)?;
+            self.is_loaded = self.damage.is_empty();
+        }
         let resumed = self.replay.resume(&manifest);
         let resumed = resumed.map_err(|error| refused(&self.stream.manifest(), error, self.limit));
-        let first = self.stream.name(manifest.first_log());
-        let mut end = LogEnd { position: manifest.position, file: first };
-        let replayed = resumed.and_then(|()| self.replay_log(&mut end));
+        let mut end = LogEnd { position: manifest.position, file: self.stream.name(first) };
+        let replayed = resumed.and_then(|()| self.replay_log(&mut end, recovered));
         if self.note(replayed)?.is_none() {
             return Ok(None);
         }
@@ -152,7 +158,8 @@ impl<'a> Reading<'a> {
     fn note_later_files(&mut self, end: u64, may_be_torn: bool) -> Result<()> {
         let Self { found, stream: own, .. } = *self;
         for name in &found.names {
-            let Some((stream, Kind::Log(start, _))) = Stream::of(name) else { continue };
+            let Some((stream, kind)) = Stream::of(name) else { continue };
+            let Some(start) = kind.log_start() else { continue };
             let is_later = match stream == own {
                 true => start > end && (!may_be_torn || found.salvaged.is_some()),
                 // A generation that a start has not completed has no records.
@@ -202,20 +209,17 @@ impl<'a> Reading<'a> {
     }
 
     /// Replays the log from a position on, and leaves in `end` where and in which file it ends.
-    fn replay_log(&mut self, end: &mut LogEnd) -> Result<()> {
+    fn replay_log(&mut self, end: &mut LogEnd, recovered: &mut Recovered) -> Result<()> {
         let files = self.stream.files(&self.found.names);
-        let starts = files.filter_map(|(_, kind)| match kind {
-            Kind::Log(start, format) => Some((start, format)),
-            _ => None,
-        });
-        let mut starts = Vec::from_iter(starts);
+        let mut starts =
+            Vec::from_iter(files.filter_map(|(_, kind)| Some((kind.log_start()?, kind))));
         let mut records = Vec::new();
         starts.sort_unstable();
-        for (start, format) in starts {
+        for (start, kind) in starts {
             if start != end.position {
                 continue;
             }
-            let name = self.found.stored(self.stream.name(Kind::Log(start, format)));
+            let name = self.found.stored(self.stream.name(kind));
             let failed = |error| unreadable(&name, error);
             end.file.clone_from(&name);
             let file = retry(|| self.found.disk.open(&name)).map_err(failed)?;
@@ -224,9 +228,13 @@ impl<'a> Reading<'a> {
                 // sync has dropped bytes, the disk shows that, and the cache would not.
                 retry(|| file.sync().and_then(|()| file.drop_cache())).map_err(failed)?;
             }
-            let mut blocks = Blocks::new(self.stream, format, &*file, start).map_err(failed)?;
+            let is_old = matches!(kind, Kind::Old(_));
+            let framing = if is_old { &old::read::BLOCKS } else { &block::BLOCKS };
+            let mut blocks = Blocks::new(self.stream, framing, &*file, start).map_err(failed)?;
             while let Some(body) = blocks.next().map_err(failed)? {
-                let decoded = block::decode(format, body, &mut records);
+                recovered.has_old_files |= is_old;
+                records.clear();
+                let decoded = (framing.decode)(body, &mut records);
                 decoded.ok_or_else(|| JournalError::damaged(&name, "a block is malformed"))?;
                 self.replay.block(&records).map_err(|error| refused(&name, error, self.limit))?;
                 self.found.done.fetch_add(blocks.position - end.position, Relaxed);

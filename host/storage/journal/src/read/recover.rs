@@ -5,11 +5,12 @@ use crate::copies::Copies;
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
 use crate::format::manifest::Manifest;
-use crate::format::names::{Format, Kind, ROOT, Stream, stored};
+use crate::format::names::{Kind, ROOT, Stream, stored};
 use crate::format::record::Record;
 use crate::format::root::Root;
 use crate::format::sealed::Unsealed;
 use crate::format::symbols::{self, LoggedNames, SymbolFiles};
+use crate::old::migrate::Replayed;
 use crate::read::reading::Reading;
 use crate::read::replay::Replay;
 use core::ops::Range;
@@ -18,9 +19,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use zepto_core::dedupe::Producers;
-use zepto_core::limits::{
-    OLD_REMEMBERED_PRODUCERS_MAX, PRODUCERS_PER_SHARD_MAX, REMEMBERED_PRODUCERS_MAX,
-};
+use zepto_core::limits::REMEMBERED_PRODUCERS_MAX;
 use zepto_core::lock::Lock;
 use zepto_store::Store;
 
@@ -61,8 +60,10 @@ pub struct Recovered {
     pub(crate) holed: Vec<u16>,
     /// The files with slices that are damaged.
     pub(crate) flawed: BTreeSet<Kind>,
-    /// The newest format of a manifest.
-    pub(crate) format: Format,
+    /// Whether a manifest or a block had format 1, so that the journal has to be migrated.
+    pub(crate) has_old_files: bool,
+    /// What a migration has to write of this shard, even if only other shards have old files.
+    pub(crate) replayed: Replayed,
     /// Whether a log may have lost its end.
     pub(crate) is_short: bool,
     /// Whether the length of a log is unknown, so that even synced ticks may be missing.
@@ -217,6 +218,7 @@ impl Found {
             recovered.copies.history_bits = copies.history_bits;
             merge(&mut recovered.producers, producers);
         }
+        recovered.replayed = Replayed::of(store, &recovered);
         Ok(recovered)
     }
 }
@@ -227,12 +229,7 @@ fn merge(all: &mut Producers, more: Producers) {
         *all = more;
         return;
     }
-    // The cluster version is not known here. A higher limit is safe only if a stream exceeds the
-    // lower one already.
-    let most = all.len().max(more.len());
-    let old_limits = [PRODUCERS_PER_SHARD_MAX, OLD_REMEMBERED_PRODUCERS_MAX];
-    let limit = old_limits.into_iter().find(|limit| most <= *limit);
-    let mut indexes = 0..limit.unwrap_or(REMEMBERED_PRODUCERS_MAX) as u32;
+    let mut indexes = 0..REMEMBERED_PRODUCERS_MAX as u32;
     for (_, sequences) in more.by_age().into_iter().rev() {
         let producer = sequences.producer();
         let target = match all.index_of(producer) {

@@ -3,7 +3,6 @@
 //! The node may have another number of shards than the journal. So a replay takes only the
 //! partitions of its store, and leaves out all others.
 
-use crate::checkpoint::compat::Layer;
 use crate::copies::Copies;
 use crate::format::manifest::{Manifest, Retained, SavedCopy};
 use crate::format::record::{ROW, Record};
@@ -65,7 +64,7 @@ impl<'a> Replay<'a> {
         shard_of(partition, self.shards) == self.shard
     }
 
-    fn partition(&self, (table, symbol): SeriesKey) -> PartitionId {
+    pub fn partition(&self, (table, symbol): SeriesKey) -> PartitionId {
         partition_of(table, symbol, self.bits)
     }
 
@@ -129,40 +128,6 @@ impl<'a> Replay<'a> {
         self.check_room()
     }
 
-    /// Like [`Self::load_slice`], for ticks from a checkpoint of format 1.
-    pub fn load_rows(
-        &mut self,
-        manifest: &Manifest,
-        layer: &Layer,
-        ticks: impl Iterator<Item = Tick>,
-    ) -> Result {
-        let mut series = None;
-        let mut counted = 0..0;
-        let mut forgotten = 0;
-        for tick in ticks {
-            let key = (tick.table, tick.symbol);
-            if series != Some(key) {
-                let partition = self.partition(key);
-                let copy = manifest.copies.get(&partition).filter(|_| self.is_mine(partition));
-                let first = copy.and_then(|copy| copy.first(key));
-                let both = first.zip(layer.ranges.get(&partition));
-                // An earlier release does not say which series retention has removed.
-                let retained = copy.and_then(|copy| copy.retained.as_ref());
-                let unlisted = retained.filter(|it| first.is_none() && it.forgotten().is_none());
-                forgotten = unlisted.map_or(0, |retained| retained.kept_from);
-                series = Some(key);
-                counted = both.map_or(0..0, |(first, (_, to))| first..*to);
-            }
-            if counted.contains(&tick.sequence) {
-                self.store.backfill(&tick)?;
-            } else if forgotten > 0 {
-                let below = tick.sequence.saturating_add(1).min(forgotten);
-                self.store.note_forgotten(Expired { table: key.0, symbol: key.1, below });
-            }
-        }
-        self.check_room()
-    }
-
     /// Sets the next sequence and the state of retention of each copy. Call it after the files of
     /// the checkpoint are loaded, and before the log.
     pub fn resume(&mut self, manifest: &Manifest) -> Result {
@@ -185,7 +150,7 @@ impl<'a> Replay<'a> {
                 }
             }
             if copy.state.is_filling {
-                // Only the checkpointer knew how far the layers have each series.
+                // Only the checkpointer knew how far the files have each series.
                 self.copies.changes.note(partition, copy.end);
                 self.highest_rows.insert(partition, u64::MAX);
             }
@@ -311,7 +276,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    fn check_room(&self) -> Result {
+    pub fn check_room(&self) -> Result {
         let (used, limit) = self.store.bytes();
         let most = limit.saturating_add(limit / 10 + OVERDRAFT_BYTES);
         if used > most { Err(StoreError::Full) } else { Ok(()) }

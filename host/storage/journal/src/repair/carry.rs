@@ -12,8 +12,8 @@ use crate::checkpoint::inventory::Inventory;
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
 use crate::format::catalog_log::CatalogLog;
-use crate::format::manifest::{Manifest, Ticks};
-use crate::format::names::{Format, Kind, Stream};
+use crate::format::manifest::{Manifest, Read};
+use crate::format::names::{Kind, Stream};
 use std::collections::BTreeSet;
 
 /// Links the files of a manifest of `old` into `new`, and returns the manifest from which the first
@@ -26,8 +26,7 @@ pub(crate) fn link(
     inventory: &Inventory,
 ) -> Result<Option<Manifest>> {
     let files = Vec::from_iter(manifest.files().map(|(kind, _)| kind));
-    let Ticks::Slices(catalog) = &mut manifest.ticks else { return Ok(None) };
-    catalog.retired.clear();
+    manifest.catalog.retired.clear();
     let linked = files.iter().try_for_each(|kind| disk.link(&old.name(*kind), &new.name(*kind)));
     if let Err(error) = linked {
         tracing::warn!(%error, "the journal cannot link its checkpoints, and writes them again");
@@ -52,7 +51,7 @@ pub(crate) fn release(
     let new = Stream { generation: current, ..old };
     let mut carried = BTreeSet::new();
     for name in names {
-        if let Some((stream, kind @ Kind::Rows(number, Format::Two))) = Stream::of(name)
+        if let Some((stream, kind @ Kind::Rows(number))) = Stream::of(name)
             && stream == old
             && names.contains(&*new.name(kind))
             && is_same_file(disk, name, &new.name(kind))?
@@ -63,7 +62,7 @@ pub(crate) fn release(
     if !carried.is_empty() && names.contains(&*old.manifest()) {
         forget_files(disk, old, &carried)?;
     }
-    carried.into_iter().try_for_each(|it| disk.delete(&old.name(Kind::Rows(it, Format::Two))))
+    carried.into_iter().try_for_each(|it| disk.delete(&old.name(Kind::Rows(it))))
 }
 
 /// A running shard may have removed the new name meanwhile.
@@ -74,14 +73,13 @@ fn is_same_file(disk: &(dyn Disk + 'static), old: &str, new: &str) -> Result<boo
 
 fn forget_files(disk: &(dyn Disk + 'static), stream: Stream, files: &BTreeSet<u64>) -> Result<()> {
     let mut manifest = match Manifest::read(disk, |kind| stream.name(kind)) {
-        Err(JournalError::Damaged { .. }) => return Ok(()),
+        Err(JournalError::Damaged { .. }) | Ok(Read { layers: Some(_), .. }) => return Ok(()),
         read => read?.manifest,
     };
-    let Ticks::Slices(catalog) = &mut manifest.ticks else { return Ok(()) };
+    let catalog = &mut manifest.catalog;
     catalog.slices.values_mut().for_each(|all| all.retain(|it| !files.contains(&it.file)));
-    catalog.forget_counts();
     catalog.prune();
-    manifest.catalog_log = None;
+    manifest.catalog_log = manifest.history.is_some().then(|| CatalogLog::of(catalog));
     let name = stream.manifest();
     disk.replace(&name, &manifest.seal(&name)?).map(drop)
 }

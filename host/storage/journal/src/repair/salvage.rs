@@ -2,14 +2,14 @@
 
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
-use crate::format::manifest::{Manifest, SavedCopy, Ticks};
-use crate::format::names::{DAMAGED, Format, Kind, Stream};
+use crate::format::manifest::{Manifest, SavedCopy};
+use crate::format::names::{DAMAGED, Kind, Stream};
 use crate::format::root::Root;
 use crate::format::symbols::{self, FILE_NAMES};
 use crate::read::reading::{Reading, refused};
 use crate::read::recover::{Found, Recovered};
 use crate::read::replay::Replay;
-use crate::slices::catalog::{Catalog, FiledSlice};
+use crate::slices::catalog::FiledSlice;
 use crate::slices::file::Directory;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -67,7 +67,7 @@ impl Salvage {
         all.extend(self.found.root.iter().map(|it| (it.generation, (0..it.shards).collect())));
         let files = self.found.names.iter().filter_map(|name| Stream::of(name));
         // Loose files outlive their generation.
-        for (stream, _) in files.filter(|(_, kind)| !matches!(kind, Kind::Rows(_, Format::Two))) {
+        for (stream, _) in files.filter(|(_, kind)| !matches!(kind, Kind::Rows(_))) {
             all.entry(stream.generation).or_default().insert(stream.shard);
         }
         all
@@ -115,7 +115,7 @@ impl Salvage {
         let mut has_manifest = BTreeMap::new();
         let mut all = Vec::new();
         for name in BTreeSet::from_iter(&found.names) {
-            let Some((stream, Kind::Rows(number, Format::Two))) = Stream::of(name) else {
+            let Some((stream, Kind::Rows(number))) = Stream::of(name) else {
                 continue;
             };
             let Stream { generation, shard } = stream;
@@ -139,7 +139,7 @@ impl Salvage {
         recovered: &mut Recovered,
     ) -> Result<()> {
         let Reading { found, stream, limit, .. } = &*reading;
-        let kind = Kind::Rows(number, Format::Two);
+        let kind = Kind::Rows(number);
         let name = found.stored(stream.name(kind));
         let limit = *limit;
         let bytes = found.disk.read(&name)?;
@@ -151,14 +151,17 @@ impl Salvage {
         if self.cluster().is_some_and(|(own, _)| own != cluster) {
             return Err(JournalError::damaged(&name, format!("it is of cluster {cluster:032x}")));
         }
-        let mut manifest = Manifest::empty(Format::Two);
-        let mut catalog = Catalog::default();
+        let mut manifest = <Manifest>::default();
         for (partition, state, slice) in slices {
-            catalog.slices.entry(partition).or_default().push(FiledSlice::new(number, slice));
+            manifest
+                .catalog
+                .slices
+                .entry(partition)
+                .or_default()
+                .push(FiledSlice::new(number, slice));
             let copy = SavedCopy { state, end: slice.sequences().end, retained: None };
             manifest.copies.insert(partition, copy);
         }
-        manifest.ticks = Ticks::Slices(catalog);
         reading.replay.begin(&manifest).map_err(|error| refused(&name, error, limit))?;
         reading.load(&mut manifest, recovered)?;
         reading.replay.resume(&manifest).map_err(|error| refused(&name, error, limit))

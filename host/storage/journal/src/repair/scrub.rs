@@ -4,7 +4,7 @@
 
 use crate::copies::{Holes, listed};
 use crate::error::Result;
-use crate::format::block::Blocks;
+use crate::format::block::{BLOCKS, Blocks};
 use crate::format::manifest::Manifest;
 use crate::format::names::{Kind, ROOT, Stream};
 use crate::format::sealed::is_intact;
@@ -154,7 +154,7 @@ pub(crate) fn note_damage(log: &Log, file: &str) {
 fn list(log: &Log) -> Vec<(Kind, u64)> {
     let mut end = log.written.load(Acquire);
     let files = log.inventory.files().into_iter().rev().map(|(kind, stamp)| match kind {
-        Kind::Log(start, _) => {
+        Kind::Log(start) => {
             let bytes = end.saturating_sub(start);
             end -= bytes;
             (kind, bytes)
@@ -178,16 +178,17 @@ fn check_file(
     let name = log.stream.name(kind);
     let disk = &*shared.disk;
     let is_sound = match kind {
-        Kind::Log(start, format) => disk.passes(&name, |file| {
-            let mut blocks = Blocks::new(log.stream, format, file, start)?;
+        Kind::Log(start) => disk.passes(&name, |file| {
+            let mut blocks = Blocks::new(log.stream, &BLOCKS, file, start)?;
             while blocks.position < start + bytes && blocks.next()?.is_some() {}
             Ok(blocks.position >= start + bytes)
         }),
-        Kind::Rows(..) | Kind::Catalog(_) => {
+        Kind::Rows(_) | Kind::Catalog(_) => {
             let saved = manifest.file(kind);
             disk.is_sound(&name, |bytes| saved.is_none_or(|saved| saved.matches(bytes)))
         }
         Kind::Manifest | Kind::Position => disk.is_sound(&name, is_intact),
+        Kind::Old(_) => unreachable!("an inventory has no file of format 1"),
     };
     if !is_sound? && log.inventory.lose(kind, stamp) {
         damaged.push(name);

@@ -6,7 +6,7 @@
 use super::catalog::{Catalog, FiledSlice};
 use crate::checkpoint::draft::Draft;
 use crate::cold::ColdCopy;
-use crate::format::names::{Format, Kind};
+use crate::format::names::Kind;
 use core::cell::OnceCell;
 use core::ops::Range;
 use zepto_core::PartitionId;
@@ -29,7 +29,7 @@ enum Fate {
     Kept(u64),
     /// New deletions have left so many.
     Reduced(u64),
-    /// New deletions hide some, and counting them has failed or is not needed.
+    /// New deletions hide some, and counting them has failed.
     Uncounted,
     /// The slice must not stay.
     Gone,
@@ -60,9 +60,6 @@ impl Subject<'_> {
         }
         if !new.iter().any(|mask| saved.is_touched(sequences.start, mask)) {
             return Fate::Kept(filed.live());
-        }
-        if !self.draft.has_catalog_log {
-            return Fate::Uncounted;
         }
         match cold.image.digest(sequences.clone()) {
             Ok((cold, _)) if sequences.end <= *border => Fate::Reduced(cold),
@@ -136,7 +133,7 @@ pub(super) fn take(
         catalog.masked.extend(is_masked.then_some(file));
         let is_cut =
             sequences.end > end && !(Defect::CutSliceKept.planted() && sequences.start < end);
-        if live > 0 && !is_cut && !draft.lost.contains(&Kind::Rows(file, Format::Two)) {
+        if live > 0 && !is_cut && !draft.lost.contains(&Kind::Rows(file)) {
             all.push(Candidate { partition, filed, live });
         }
     }

@@ -133,14 +133,6 @@ impl Catalog {
         sums
     }
 
-    /// Marks the files with deleted ticks instead of counting these, for a manifest without a log.
-    pub fn forget_counts(&mut self) {
-        for filed in self.slices.values_mut().flatten().filter(|it| it.hidden > 0) {
-            self.masked.insert(filed.file);
-            filed.hidden = 0;
-        }
-    }
-
     /// Forgets the files without slices, and the masks that hide nothing any more.
     pub fn prune(&mut self) {
         self.prune_window(&Outside::default());

@@ -5,8 +5,7 @@
 use super::slice::Slice;
 use crate::copies::CopyState;
 use crate::error::{JournalError, Result};
-use crate::format::names::Format;
-use crate::format::sealed::{seal, unseal};
+use crate::format::sealed::{FORMAT, seal, unseal};
 use serde::{Deserialize, Serialize};
 use zepto_core::PartitionId;
 
@@ -30,7 +29,7 @@ impl Directory {
 
     /// Ends a file.
     pub fn append(&self, file: &mut Vec<u8>) -> Result<()> {
-        let sealed = seal("a directory", Format::Two, self)?;
+        let sealed = seal("a directory", FORMAT, self)?;
         file.extend(sealed.iter().chain(&(sealed.len() as u64).to_le_bytes()));
         Ok(())
     }

@@ -1,11 +1,11 @@
-//! Checkpoints of format 2.
+//! The ticks of checkpoints.
 //!
 //! A *slice* has the ticks of one partition in one range of sequences, as chunks with an index. It
 //! never changes, and never crosses a multiple of the *span*. A file has many slices.
 //!
 //! A checkpoint only decides which slices stay ([`plan`]), and then writes from the store all ticks
 //! that are in none of them ([`mod@write`]). So new ticks, merges, deletions, lost files and the
-//! conversion from format 1 are one mechanism, and none of them can bring a deleted tick back.
+//! migration from format 1 are one mechanism, and none of them can bring a deleted tick back.
 
 mod candidates;
 pub(crate) mod catalog;

@@ -39,7 +39,7 @@ struct Skipped {
 
 /// Returns the window of a checkpoint on the committed catalog, and what is outside of it.
 pub(crate) fn open(draft: &Draft<'_>, pressure: Pressure) -> (Catalog, Outside) {
-    let Some(whole) = draft.old.catalog() else { return Default::default() };
+    let whole = &draft.old.catalog;
     let sums = draft.sums;
     // Without a log, the manifest has all slices.
     let is_logged = draft.has_catalog_log && draft.old.catalog_log.is_some();

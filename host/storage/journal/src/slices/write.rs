@@ -7,7 +7,6 @@ use super::window::Outside;
 use crate::checkpoint::draft::{AllSeries, Draft};
 use crate::error::Result;
 use crate::format::manifest::SavedCopy;
-use crate::format::names::Format;
 use crate::shared::Shared;
 use core::ops::Range;
 use zepto_chunk::Encoder;
@@ -136,7 +135,7 @@ impl SliceWriter {
         }
         directory.append(bytes)?;
         let ticks = directory.slices.iter().map(|(.., slice)| slice.bounds.ticks).sum();
-        let saved = draft.write(Format::Two, bytes, ticks)?;
+        let saved = draft.write(bytes, ticks)?;
         catalog.files.push(saved);
         for (partition, _, slice) in directory.slices.drain(..) {
             catalog.slices.entry(partition).or_default().push(FiledSlice::new(saved.number, slice));

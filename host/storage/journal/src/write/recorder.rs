@@ -7,7 +7,6 @@ use crate::checkpoint::Image;
 use crate::cold::{Evictor, Patch};
 use crate::copies::{Copies, CopyState, before_holes};
 use crate::format::manifest::SavedProducer;
-use crate::format::names::Format;
 use crate::format::record::{ROW, Record};
 use crate::repair::aside::Surplus;
 use crate::shared::{Log, Shared, Worker};
@@ -543,7 +542,6 @@ impl Recorder {
             number: self.images,
             // The writer sets these once it has written the block.
             position: 0,
-            format: Format::One,
             obstacle: None,
         }
     }

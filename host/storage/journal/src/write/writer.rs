@@ -1,5 +1,5 @@
 //! Appends the blocks of a shard to its log. Each checkpoint begins another file, so that the
-//! earlier ones can be removed as a whole. In format 2, one of them is kept as the next file:
+//! earlier ones can be removed as a whole. One of them is kept as the next file:
 //! overwriting cached pages takes the system a third of the time of new ones.
 
 use crate::checkpoint::Image;
@@ -64,7 +64,6 @@ impl Writer {
         log.check();
         assert!(log.checkpoint.load(Relaxed) <= self.file.start, "a checkpoint begins a file");
         assert!(self.file.start <= log.written.load(Relaxed), "the log has no gap");
-        assert!(self.file.format <= self.shared.format(), "the root announces each format");
         assert!(
             self.waiting.is_none() || log.is_stuck.load(Relaxed),
             "a waiting block is reported"
@@ -105,13 +104,12 @@ impl Writer {
     fn write(&mut self, log: &Log, block: &Block) -> Result<Appended> {
         let position = log.written.load(Relaxed);
         let kind = self.file.kind();
-        let LogFile { start, format, file } = &self.file;
+        let LogFile { start, file } = &self.file;
         assert!(*start <= position, "the current file has the end of the log");
         assert!(log.synced.load(Relaxed) <= position, "no block overwrites synced bytes");
         let mut end = position;
         if !block.records.is_empty() {
-            let bytes =
-                block::encode(log.stream, *format, position, &block.records, &mut self.bytes);
+            let bytes = block::encode(log.stream, position, &block.records, &mut self.bytes);
             let written = file.write_at(bytes, position - start);
             written.map_err(|error| JournalError::disk("write", &log.stream.name(kind))(error))?;
             log.inventory.note_block(kind, position - start, bytes);
@@ -121,13 +119,12 @@ impl Writer {
         if end / LOOK_EVERY_BYTES != position / LOOK_EVERY_BYTES {
             self.shared.look_at_space()?;
         }
-        let format = self.shared.format();
-        let next = Kind::Log(end, format);
+        let next = Kind::Log(end);
         let image = block.image.as_ref().filter(|_| next != kind || log.inventory.is_lost(kind));
         let Some(image) = image else { return Ok(Appended { end, next: Ok(None) }) };
         let next = match self.begin_file(log, next, image) {
             Err(error) if error.lacks_descriptor() => Err(error),
-            file => Ok(Some(LogFile { start: end, format, file: file? })),
+            file => Ok(Some(LogFile { start: end, file: file? })),
         };
         Ok(Appended { end, next })
     }
@@ -205,7 +202,6 @@ impl Writer {
         let most = (INTERVALS_MAX * self.shared.interval).max(image.rows * SLOT_BYTES / 4);
         log.limit.store(end.saturating_add(most), Relaxed);
         image.position = end;
-        image.format = self.file.format;
         if self.images.try_send(image).is_err() {
             self.shared.fail(&"its checkpointer has ended");
         }

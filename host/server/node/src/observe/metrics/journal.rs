@@ -11,7 +11,7 @@ pub(super) fn write(
     journal: Option<&Journal>,
 ) -> fmt::Result {
     use JournalState::{Failed, Full, Off, On, Starting};
-    let format = journal.map_or(0, |it| it.format() as u8);
+    let format = journal.map_or(0, |_| zepto_journal::FORMAT);
     let repairs = journal.map_or(0, |it| it.findings().damaged_files);
     let states = [Off, Starting, On, Full, Failed];
     let states = states.map(|state| (state.name(), f64::from(u8::from(state == status.state))));
@@ -22,7 +22,7 @@ pub(super) fn write(
     page.gauge("zepto_journal_damaged_files", help, plain(status.damage.len() as f64))?;
     let help = "Damaged files that the node found while it ran, and writes again";
     page.gauge("zepto_journal_repaired_files", help, plain(repairs as f64))?;
-    let help = "The format of the checkpoints; 1 until they are converted, and 0 without a journal";
+    let help = "The format of the checkpoints: 2, or 0 without a journal";
     page.gauge("zepto_journal_format", help, plain(f64::from(format)))?;
     page.all(JournalCounters::metrics(), [(Labels::new(), &status.counters)].into_iter())
 }
