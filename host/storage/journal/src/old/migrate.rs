@@ -6,7 +6,7 @@
 //! and the next start begins again. Shards that were converted already keep their files.
 
 use crate::error::{JournalError, Result};
-use crate::format::names::Stream;
+use crate::format::names::{ROOT, Stream};
 use crate::format::root::Root;
 use crate::journal::Setup;
 use crate::read::recover::{Found, Recovered};
@@ -78,8 +78,10 @@ pub(crate) fn make_room(
     let is_abandoned = |Stream { generation, shard }| {
         generation > current && !next.damaged.contains(&(generation, shard))
     };
-    let abandoned = found.names.iter();
-    let abandoned = abandoned.filter(|name| Stream::of(name).is_some_and(|it| is_abandoned(it.0)));
+    let abandoned = found.names.iter().filter(|name| match Stream::of(name) {
+        Some((stream, _)) => is_abandoned(stream),
+        None => name.strip_suffix(".new") == Some(ROOT),
+    });
     let disk = &*found.disk;
     let mut free = disk.free().map_err(JournalError::disk("measure", "the folder"))?;
     for name in abandoned.clone() {
