@@ -78,7 +78,7 @@ pub(crate) fn make_room(
     let is_abandoned = |Stream { generation, shard }| {
         generation > current && !next.damaged.contains(&(generation, shard))
     };
-    let abandoned = found.names.iter().filter(|name| match Stream::of(name) {
+    let mut abandoned = found.names.iter().filter(|name| match Stream::of(name) {
         Some((stream, _)) => is_abandoned(stream),
         None => name.strip_suffix(".new") == Some(ROOT),
     });
@@ -91,5 +91,5 @@ pub(crate) fn make_room(
         return Err(JournalError::NoRoomToMigrate { needed, free });
     }
     tracing::info!(bytes = needed, "the journal has format 1, and is written again");
-    abandoned.into_iter().try_for_each(|name| disk.delete(name))
+    abandoned.try_for_each(|name| disk.delete(name))
 }
