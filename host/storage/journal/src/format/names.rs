@@ -1,8 +1,8 @@
 //! The names of the files.
 //!
 //! All files of a shard begin with its *stream*: the generation of the journal, and the number of
-//! the shard. A node begins a new generation with another number of shards, after damage to a log or
-//! a manifest, and to migrate from format 1.
+//! the shard. A node begins a new generation with another number of shards, after damage to a log
+//! or a manifest, and to migrate from format 1.
 
 use crate::old::OldFile;
 use std::collections::BTreeSet;
