@@ -193,7 +193,6 @@ fn allocations(lane: fn(Destination) -> Lane, journals: Option<&Path>) -> usize 
     let [(to_owner, (mut owner, first)), (to_replica, (mut replica, second))] =
         [1, 2].map(|node| {
             let (sender, commands) = sync_channel(4);
-            assert!(sender.send(ShardCommand::AskForRoom).is_ok());
             (sender, shard(node, &views, commands, journals))
         });
     let mut writers: Vec<Writer> = first.into_iter().chain(second).collect();

@@ -341,17 +341,25 @@ fn ucx_falls_back_behind_firewall() {
     });
 }
 
-/// No connection of UCX breaks: its packets are only lost.
+/// No open connection of UCX breaks: its packets are only lost. New ones are refused meanwhile. If
+/// they hung until the path is back, some would be reset during their handshakes, which aborts a UCX
+/// before 1.24. `ucx_falls_back_behind_firewall` has connections that hang.
 #[test]
 fn ucx_lanes_go_to_tcp_and_return() {
     let Some(world) = Net::new(true).map(World::of) else { return };
     if !system::works("iptables", &["-V"]) {
         return skipped("a firewall, which needs iptables");
     }
-    let set_rule = |action| {
-        let space = world.net.namespace("c");
+    let iptables = |rule: &str| {
+        ip(&format!("netns exec {} iptables {rule}", world.net.namespace("c")));
+    };
+    let cut_path = || {
+        for chain in ["INPUT -i eth0", "OUTPUT -o eth0"] {
+            let new = "-p tcp --syn ! --dport 9000";
+            iptables(&format!("-A {chain} {new} -j REJECT --reject-with tcp-reset"));
+        }
         for rule in ["--dport 9000 -j ACCEPT", "--sport 9000 -j ACCEPT", "-j DROP"] {
-            ip(&format!("netns exec {space} iptables {action} INPUT -i eth0 -p tcp {rule}"));
+            iptables(&format!("-A INPUT -i eth0 -p tcp {rule}"));
         }
     };
     let watch = ["watch", "*", "--csv", "--from", "0", "--limit", "30000", "--transport", "ucx"];
@@ -376,9 +384,9 @@ fn ucx_lanes_go_to_tcp_and_return() {
         });
     };
     feed_over("messages", 10_000);
-    set_rule("-A");
+    cut_path();
     feed_over("tcp", 20_000);
-    set_rule("-D");
+    iptables("-F");
     feed_over("messages", 25_000);
     let made = data::make(world.directory.path(), 30_000);
     world

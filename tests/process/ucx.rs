@@ -2,19 +2,16 @@
 //!
 //! `run.sh long ucx` runs all other tests over UCX, too.
 
-use crate::journal::assert_rows;
-use crate::upgrade::released::THIRD;
 use core::time::Duration;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use zepto_tests::harness::binary;
 use zepto_tests::harness::cluster::wait_balanced;
 use zepto_tests::harness::host::{Host, arguments};
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Feeder, LONG, Process, SOON, Site, data, eventually, pause, run};
+use zepto_tests::harness::{Feeder, LONG, Process, SOON, data, eventually, pause, run};
 
 /// Values of `UCX_TLS`, the transports that UCX may use.
 const UCX_TLS: [&str; 3] = ["shm", "tcp", "tcp,shm"];
@@ -146,6 +143,25 @@ fn copies_fall_back_to_rpc() {
     }
 }
 
+/// Without RDMA, a UCX before 1.24 is left with nothing to carry copies, unless `UCX_TLS` names its
+/// TCP.
+#[test]
+fn copies_avoid_the_tcp_of_a_ucx_that_may_abort() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let a = start("a", "^ib", directory.path(), &[]);
+    let b = start("b", "^ib", directory.path(), &[&a.address]);
+    assert_replication([&a, &b], &a);
+    let status = run(["status", "--at", &a.address], SOON).code(0).stdout;
+    let (_, version) = status.split_once("UCX 1.").expect("the version of UCX");
+    let minor = version.split('.').next().and_then(|it| it.parse::<u32>().ok());
+    let may_abort = minor.expect("a number") < 24;
+    assert_eq!(status.contains("without its own TCP"), may_abort, "{status}");
+    assert_eq!(status.contains("lanes by tcp"), may_abort, "{status}");
+    let log = [a.process.stderr(), b.process.stderr()].concat();
+    assert_eq!(log.contains("UCX_TLS=tcp,shm switches it on"), may_abort, "{log}");
+    assert!(!log.contains("UCX  WARN") && !log.contains("UCX  ERROR"), "{log}");
+}
+
 #[test]
 fn local_producer_shares_memory() {
     let directory = tempfile::tempdir().expect("a directory");
@@ -251,37 +267,4 @@ fn node_must_allow_clients_over_ucx() {
         }
         assert_eq!(node.summary(), made.expected);
     }
-}
-
-/// Upgrades three nodes with a value of `UCX_TLS`. Returns what each new one says about its lanes.
-fn upgrade_over(tls: &'static str) -> Vec<String> {
-    let mut site = Site::small(3);
-    let Some(released) = THIRD.program(site.path()) else { return Vec::new() };
-    (site.program, site.ucx) = (released, Some(tls));
-    let mut site = site.started();
-    site.program = binary::path();
-    let mut notes = Vec::new();
-    for (node, rows) in site.all().zip([1_000, 2_000, 3_000]) {
-        site.end([node], Signal::TERM);
-        site.start([node]);
-        site.wait_calm();
-        site.feed(&data::make(site.path(), rows).file).wait(LONG).code(0);
-        assert_rows(&mut site, rows);
-        notes.push(site.status(node).expect("a status")["transport_notes"].to_string());
-    }
-    notes
-}
-
-#[test]
-fn released_nodes_keep_their_messages() {
-    for notes in upgrade_over("tcp") {
-        assert!(notes.contains("lanes by messages") && !notes.contains("by tcp"), "{notes}");
-    }
-}
-
-#[test]
-fn released_nodes_with_only_shared_memory_abort_no_new_one() {
-    let [first, _, last] = &upgrade_over("shm")[..] else { return };
-    assert!(first.contains("by tcp") && !first.contains("by messages"), "{first}");
-    assert!(last.contains("by mapped") && !last.contains("by tcp"), "{last}");
 }

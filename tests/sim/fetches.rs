@@ -42,14 +42,6 @@ impl World {
             let sender = sender.clone();
             let take = move |errand| sender.send(errand).expect("the process of the shard");
             send(machine, shard, ShardCommand::Errands(Box::new(take), size));
-            // Some clusters with journals fill their copies as earlier versions do.
-            if self.log.version().has_chunks()
-                && (!self.plan.step_ns.is_multiple_of(7)
-                    || self.plan.journals.is_some_and(|it| it.history_ns.is_some()))
-            {
-                send(machine, shard, ShardCommand::FillWithPages);
-                send(machine, shard, ShardCommand::SyncApart);
-            }
         }
         if let Some(process) = &mut machine.process {
             process.errands.new = Some(new);

@@ -1,11 +1,9 @@
 //! Full memory refuses ticks, and nothing else. Stores of different sizes fill up. Then every owner
 //! still answers readers, and no store has taken more than was on its way.
 
-use super::lanes::send;
 use super::oracle::{Oracle, Verdict, ensure};
 use super::world::World;
 use std::sync::mpsc::TryRecvError;
-use zepto_shard::ShardCommand;
 
 /// Most bytes that a tick takes in an overdraft, on average over a lap.
 const TICK_BYTES_MAX: u64 = 100;
@@ -17,14 +15,6 @@ const ROUNDS_MAX: u32 = 2_000;
 const ROUND_NS: u64 = 200_000;
 
 impl World {
-    /// Tells the shards of a node that has started whether to ask for room.
-    pub(super) fn begin_asking(&self, node: usize) {
-        let asks = self.plan.asks_for_room() || self.plan.has_nights;
-        for shard in (0..self.plan.shards).filter(|_| asks) {
-            send(&self.machines[node], shard, ShardCommand::AskForRoom);
-        }
-    }
-
     /// Checks a cluster that has had time to recover from its faults.
     pub(super) fn check_memory(&mut self) -> Verdict {
         if !self.plan.asks_for_room() {

@@ -264,7 +264,6 @@ impl World {
 
     /// Schedules the first events of a process that has just started.
     pub(super) fn started(&mut self, node: usize) {
-        self.begin_asking(node);
         self.begin_errands(node);
         let party = self.machines[node].party();
         let incarnation = self.machines[node].incarnation;

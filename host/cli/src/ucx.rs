@@ -25,10 +25,10 @@ const DEFAULTS: [(&str, &str); 6] = [
 /// # Errors
 /// The program cannot be started again.
 pub fn prepare() -> Result<(), Failure> {
-    let transports = std::env::var("UCX_TLS").unwrap_or_else(|_| "all".into());
-    // UCX warns about variables that it does not use.
+    // UCX warns about variables that it does not use. Unless its TCP is named here, the transport
+    // decides whether it is used, and configures it.
     let has_tcp =
-        ["tcp", "all"].iter().any(|it| transports.contains(it)) != transports.starts_with('^');
+        std::env::var("UCX_TLS").is_ok_and(|it| it.contains("tcp") && !it.starts_with('^'));
     let is_missing = |(name, _): &(&str, &str)| {
         std::env::var_os(name).is_none() && (has_tcp || !name.starts_with("UCX_TCP_"))
     };

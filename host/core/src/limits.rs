@@ -131,12 +131,10 @@ pub const LANE_OPEN_TIMEOUT_MS: u64 = 5_000;
 /// Bytes that describe one end of a UCX region to the other: the location of its memory, and the
 /// address of a worker, which is longer the more devices there are.
 pub const UCX_ADDRESS_BYTES_MAX: usize = 2 << 10;
-/// Regions of one UCX worker that wait for the first reply of their readers.
-pub const UCX_REPLIES_MAX: usize = 1024;
-/// Regions that one UCX worker writes, and as many that it reads: one of each for every lane.
+/// Regions that one UCX worker reads: one for every lane.
 pub const UCX_REGIONS_MAX: usize = 4 * LANES_PER_SHARD_MAX;
-/// Channels of one UCX worker: one for each region, and others to refuse requests.
-pub const UCX_CHANNELS_MAX: usize = 2 * UCX_REGIONS_MAX + UCX_REPLIES_MAX;
+/// Channels of one UCX worker: two for every lane, and those of closed lanes that still send.
+pub const UCX_CHANNELS_MAX: usize = 2 * UCX_REGIONS_MAX + LANES_PER_SHARD_MAX;
 /// Lines of one UCX message: with its header, it fits the 8 KiB that UCX sends at once over TCP.
 pub const UCX_MESSAGE_LINES_MAX: usize = 112;
 /// Messages that wait for a slow peer. With more, the peer counts as gone. Waiting slots take one
@@ -214,8 +212,6 @@ pub const REQUEST_BYTES_MAX: usize = 256 << 20;
 pub const CONNECTION_QUEUE_BYTES_MAX: usize = 128 << 20;
 /// Connections of a node for direct queries. Further clients send requests.
 pub const DIRECT_CONNECTIONS_MAX: usize = 256;
-/// Lanes of one RPC connection.
-pub const LANES_PER_CONNECTION_MAX: usize = 32;
 /// Time for the HELLO after a connection is made.
 pub const HELLO_TIMEOUT_MS: u64 = 5_000;
 /// Time for a frame's payload after its header.

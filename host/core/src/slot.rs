@@ -5,20 +5,21 @@
 //! | record | flags | words |
 //! |---|---|---|
 //! | bind producer | 1 | 0: producer index, 1: producer id |
-//! | close producer | 1 | the same, and 2: one |
 //! | bind partition | 2 | 0: partition, 1: epoch, 2: next sequence |
 //! | begin fill | 3 | 0: partition, 1: epoch, 2: next sequence, 4: unsettled, 5: keep and from |
 //! | | | 6: one if earlier ticks are fetched, 7: then the last deletion |
 //! | accepted | 4 | 0: producer index, 1: partition, 2: its last sequence there |
 //! | rows | 5 | 0: partition, 1: number of rows, 2: digest |
-//! | expired | 5 | 0: partition, 1: zero, 4: table and symbol, 5: first sequence that is kept |
 //! | filled | 6 | 0: partition, 1: total number of rows |
 //! | unsettled | 7 | 0: partition, 1: first unsettled sequence |
 //! | continue | 8 | 0: producer index, 1: partition, 2: last sequence there, 4: since |
 //! | room | 9 | 0: bytes, 1: refused ticks |
 //! | sync | 10 | |
+//! | token | 11 | 0: the fencing token |
 //! | fetch | 12 | 0: partition, 1: end of the fetched ticks, 2: attempt |
 //! | is synced | 13 | 0: one if it repeats the last question |
+//! | close producer | 14 | 0: producer index |
+//! | expired | 15 | 0: partition, 1: table and symbol, 2: first sequence that is kept |
 //!
 //! The first word of a tick is {producer index u32, low half of the producer's sequence u32}. In
 //! the ticks that follow a rows record, it is the sequence in the partition. Slots come from a
@@ -49,7 +50,8 @@ const SYNC: u8 = 10;
 const TOKEN: u8 = 11;
 const FETCH: u8 = 12;
 const IS_SYNCED: u8 = 13;
-const SYNC_APART: u8 = 14;
+const CLOSE_PRODUCER: u8 = 14;
+const EXPIRED: u8 = 15;
 
 /// A control record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,14 +65,10 @@ pub enum Control {
         producer: ProducerId,
     },
     /// The producer with this index has an answer for each of its ticks, and will send none of them
-    /// again. So the receiver may forget its sequences at once, and the index is free. An older
-    /// program reads this record as [`Self::BindProducer`].
+    /// again. So the receiver may forget its sequences at once, and the index is free.
     CloseProducer {
         /// The producer's index in this lane.
         index: u32,
-        /// The id that makes the record harmless for an older program: the producer's own to an
-        /// owner, and zero to a replica.
-        producer: ProducerId,
     },
     /// The following ticks of this partition have this epoch and are numbered from `next`.
     BindPartition {
@@ -102,8 +100,7 @@ pub enum Control {
         /// The sum of their digests; see [`digest`].
         digest: u64,
     },
-    /// Retention has dropped ticks that were not sent yet. An older program reads this record as
-    /// no rows.
+    /// Retention has dropped ticks that were not sent yet.
     Expired {
         /// The partition.
         partition: PartitionId,
@@ -139,27 +136,22 @@ pub enum Control {
         since: Epoch,
     },
     /// An owner asks a replica for room. The replica refuses the record as `Overloaded` if it is
-    /// full, and as `LimitReached` if the bytes would fill it. From this record on, it refuses no
-    /// tick of an in-sync copy for lack of memory. Only since
-    /// [`RETURNS`](crate::version::Version::RETURNS).
+    /// full, and as `LimitReached` if the bytes would fill it. It refuses no tick of an in-sync
+    /// copy for lack of memory.
     Room {
         /// The size of a copy that waits for room, or zero.
         bytes: u64,
         /// Ticks that the owner has refused since it last asked, because the replica had no room.
         refused: u32,
     },
-    /// The replica acknowledges this record once all earlier ones are on its disk. Only with
+    /// The replica acknowledges this record like a tick, so that later ones do not wait for the
+    /// disk. It raises the lane's `synced` above it once all earlier ones are there. Only with
     /// journals.
     Sync,
-    /// The replica acknowledges this record like a tick, so that later ones do not wait for the
-    /// disk. It raises the lane's `synced` above it once all earlier ones are there. Only since
-    /// [`LEAN`](crate::version::Version::LEAN).
-    SyncApart,
     /// The ticks of this lane count only while the view has this
     /// fencing token. It comes before the first producer.
     Token(Epoch),
     /// The receiver of a fill fetches the ticks below a sequence, and drops those that wait.
-    /// Only since [`CHUNKS`](crate::version::Version::CHUNKS).
     Fetch {
         /// The partition.
         partition: PartitionId,
@@ -169,8 +161,7 @@ pub enum Control {
         attempt: u64,
     },
     /// The replica syncs all earlier records, and refuses this one as `NotReady` if they are not on
-    /// its disk yet. From now on, the end of a fill waits for no sync. Only since
-    /// [`CHUNKS`](crate::version::Version::CHUNKS).
+    /// its disk yet.
     IsSynced {
         /// Whether this repeats the last `IsSynced`, and so covers only the records before that
         /// one.
@@ -255,9 +246,7 @@ pub const fn producer_word(index: u32, sequence_low: u32) -> u64 {
 /// The type of the record, if this version does not know it.
 pub fn control_of(slot: &Slot) -> Result<Control, UnknownControl> {
     match (slot[HEAD] >> FLAGS_SHIFT) as u8 {
-        BIND_PRODUCER if slot[2] == 1 => {
-            Ok(Control::CloseProducer { index: slot[0] as u32, producer: ProducerId(slot[1]) })
-        }
+        CLOSE_PRODUCER => Ok(Control::CloseProducer { index: slot[0] as u32 }),
         BIND_PRODUCER => {
             Ok(Control::BindProducer { index: slot[0] as u32, producer: ProducerId(slot[1]) })
         }
@@ -280,12 +269,12 @@ pub fn control_of(slot: &Slot) -> Result<Control, UnknownControl> {
             partition: PartitionId(slot[1] as u32),
             last: slot[2],
         }),
-        ROWS if slot[1] == 0 && slot[5] != 0 => Ok(Control::Expired {
+        EXPIRED => Ok(Control::Expired {
             partition: PartitionId(slot[0] as u32),
             ticks: Expired {
-                table: (slot[4] >> 32) as u16,
-                symbol: slot[4] as u32,
-                below: slot[5],
+                table: (slot[1] >> 32) as u16,
+                symbol: slot[1] as u32,
+                below: slot[2],
             },
         }),
         ROWS => Ok(Control::Rows {
@@ -305,7 +294,6 @@ pub fn control_of(slot: &Slot) -> Result<Control, UnknownControl> {
         }),
         ROOM => Ok(Control::Room { bytes: slot[0], refused: slot[1] as u32 }),
         SYNC => Ok(Control::Sync),
-        SYNC_APART => Ok(Control::SyncApart),
         IS_SYNCED => Ok(Control::IsSynced { again: slot[0] == 1 }),
         FETCH => Ok(Control::Fetch {
             partition: PartitionId(slot[0] as u32),
@@ -324,9 +312,7 @@ impl Control {
             Self::BindProducer { index, producer } => {
                 (BIND_PRODUCER, [index as u64, producer.0, 0, 0, 0])
             }
-            Self::CloseProducer { index, producer } => {
-                (BIND_PRODUCER, [index as u64, producer.0, 1, 0, 0])
-            }
+            Self::CloseProducer { index } => (CLOSE_PRODUCER, [index as u64, 0, 0, 0, 0]),
             Self::BindPartition { partition, epoch, next } => {
                 (BIND_PARTITION, [partition.0 as u64, epoch.0, next, 0, 0])
             }
@@ -343,7 +329,7 @@ impl Control {
                 (ROWS, [partition.0 as u64, count as u64, digest, 0, 0])
             }
             Self::Expired { partition, ticks: Expired { table, symbol, below } } => {
-                (ROWS, [partition.0 as u64, 0, 0, (table as u64) << 32 | symbol as u64, below])
+                (EXPIRED, [partition.0 as u64, (table as u64) << 32 | symbol as u64, below, 0, 0])
             }
             Self::Filled { partition, rows } => (FILLED, [partition.0 as u64, rows, 0, 0, 0]),
             Self::Unsettled { partition, from } => (UNSETTLED, [partition.0 as u64, from, 0, 0, 0]),
@@ -352,7 +338,6 @@ impl Control {
             }
             Self::Room { bytes, refused } => (ROOM, [bytes, refused as u64, 0, 0, 0]),
             Self::Sync => (SYNC, [0; 5]),
-            Self::SyncApart => (SYNC_APART, [0; 5]),
             Self::IsSynced { again } => (IS_SYNCED, [again as u64, 0, 0, 0, 0]),
             Self::Fetch { partition, below, attempt } => {
                 (FETCH, [partition.0 as u64, below, attempt, 0, 0])
@@ -373,7 +358,6 @@ impl Control {
             | Self::CloseProducer { .. }
             | Self::Room { .. }
             | Self::Sync
-            | Self::SyncApart
             | Self::IsSynced { .. }
             | Self::Token(_) => None,
             Self::BindPartition { partition, .. }
@@ -497,7 +481,7 @@ mod tests {
     fn control_records_survive_round_trip() {
         for record in [
             Control::BindProducer { index: 7, producer: ProducerId(u64::MAX) },
-            Control::CloseProducer { index: 7, producer: ProducerId(u64::MAX) },
+            Control::CloseProducer { index: 7 },
             Control::BindPartition {
                 partition: PartitionId(65_535),
                 epoch: Epoch(3),
@@ -513,7 +497,6 @@ mod tests {
                 fetches: Some(4),
             }),
             Control::Fetch { partition: PartitionId(9), below: 6, attempt: 2 },
-            Control::SyncApart,
             Control::Sync,
             Control::Token(Epoch(7)),
             Control::IsSynced { again: true },

@@ -1,7 +1,7 @@
 //! Messages over UCX, which does not authenticate senders: anyone who reaches a worker can send.
 //!
-//! The input is a list of messages to a worker that has one region and waits for one reply. A model
-//! applies the same rules, and the region must always have the same content as the model.
+//! The input is a list of messages to a worker that has one region. A model applies the same rules,
+//! and the region must always have the same content as the model.
 
 use zepto_core::limits::UCX_MESSAGE_LINES_MAX;
 use zepto_transport::Line;
@@ -9,10 +9,8 @@ use zepto_transport::ucx::decoders::{Head, Inbox, Word};
 
 use crate::Target;
 use crate::bytes::Choices;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
-/// The target. It allocates the region, the model, and replies.
+/// The target. It allocates the region and the model.
 pub const TARGET: Target =
     Target { name: "ucx_message", run, seeds, bytes_fixed: 64 << 10, bytes_per_byte: 512 };
 
@@ -29,11 +27,9 @@ struct Model {
 pub fn run(input: &[u8]) {
     let mut choices = Choices::new(input);
     let inbox = Inbox::new(LINES);
-    let is_gone = Arc::new(AtomicBool::new(false));
-    let reply = inbox.arrivals.expect_reply(&is_gone).expect("there is room for one");
     let mut model = Model { lines: [[0; 8]; LINES], sequence: 0, is_broken: false };
     while !choices.is_empty() {
-        let (head, data) = message(&mut choices, inbox.number, reply, model.sequence);
+        let (head, data) = message(&mut choices, inbox.number, model.sequence);
         inbox.take(&head, &data);
         if head[1] == inbox.number && !model.is_broken {
             model.take(&head, &data);
@@ -41,11 +37,10 @@ pub fn run(input: &[u8]) {
         assert_eq!(inbox.lines(), model.lines, "after {head:?}");
         assert_eq!(inbox.is_broken(), model.is_broken, "after {head:?}");
     }
-    assert!(inbox.arrivals.take_orphans().len() <= input.len());
 }
 
 /// A message that is valid, or has one wrong word in its head. Its data may be too short.
-fn message(choices: &mut Choices<'_>, region: u64, reply: u64, sequence: u64) -> (Line, Vec<u8>) {
+fn message(choices: &mut Choices<'_>, region: u64, sequence: u64) -> (Line, Vec<u8>) {
     let kind = choices.byte();
     let first = usize::from(choices.byte());
     let count = usize::from(choices.byte() % 5);
@@ -55,12 +50,7 @@ fn message(choices: &mut Choices<'_>, region: u64, reply: u64, sequence: u64) ->
         let word = usize::from(place & 0xf);
         Word { line, word, value: u64::from(place) }
     });
-    let head = match kind % 8 {
-        6 => Head::Reply { number: reply },
-        7 => Head::Gone { number: reply },
-        _ => Head::Lines { number: region, sequence, first, count, store },
-    };
-    let mut head = head.to_line();
+    let mut head = Head { number: region, sequence, first, count, store }.to_line();
     if let Some(word) = head.get_mut(usize::from(choices.byte())) {
         *word = choices.cursor(*word);
     }
@@ -106,8 +96,6 @@ fn seeds() -> Vec<Vec<u8>> {
     vec![
         // Two lines and their word, then two more.
         vec![1, 1, 2, 0x03, RIGHT, 9, 0, 2, 3, 2, RIGHT, 8, 0],
-        // A reply, a notice that the region is gone, and a reply with an unknown number.
-        vec![6, 0, 3, RIGHT, 7, 0, 7, 0, 0, 0x00, RIGHT, 0, 0, 6, 0, 1, 1, 160, 7, 0],
         // Lines outside the region, a wrong sequence, short data, and an invalid word.
         vec![0, 7, 4, RIGHT, 1, 0],
         vec![0, 0, 1, 2, 3, 1, 0],

@@ -73,6 +73,6 @@ pub use zepto_core::{Kind, Refusal, Tick};
 /// The name of `ask_part` in the first release.
 #[doc(hidden)]
 pub use zepto_protocol::ask_part as ask_leg;
-pub use zepto_protocol::lane::{open_lane, open_rpc_lane, watch_peer};
+pub use zepto_protocol::lane::{open_lane, open_rpc_lane};
 pub use zepto_protocol::{AskError as ClientError, ask, ask_once, host, real, unexpected};
 pub use zepto_rpc::{ClusterSecret, SecretError};

@@ -91,7 +91,7 @@ pub struct Producers {
 
 impl Default for Producers {
     fn default() -> Self {
-        Self::new(PRODUCERS_PER_SHARD_MAX)
+        Self { capacity: REMEMBERED_PRODUCERS_MAX, ..Self::new(PRODUCERS_PER_SHARD_MAX) }
     }
 }
 
@@ -109,12 +109,6 @@ impl Producers {
             capacity: max,
             pinned: BTreeSet::new(),
         }
-    }
-
-    /// Makes room for the producers of several owners, up to `capacity` in all. Earlier programs
-    /// refuse their indexes.
-    pub fn widen(&mut self, capacity: usize) {
-        self.capacity = self.capacity.max(capacity);
     }
 
     /// Sets the producers that are never forgotten, however long they are idle.
@@ -366,8 +360,7 @@ mod tests {
 
     #[test]
     fn producers_of_other_owners_take_no_place_of_own_ones() {
-        let mut producers = Producers::new(2);
-        producers.widen(REMEMBERED_PRODUCERS_MAX);
+        let mut producers = Producers { max: 2, ..Producers::default() };
         assert!((1..=5).all(|id| producers.bind_replicated(ProducerId(id), Nanos(0)).is_ok()));
         let own = [6, 7, 8, 1].map(|id| producers.bind(ProducerId(id), Nanos(0)).is_ok());
         assert_eq!(own, [true, true, false, true]);
@@ -412,8 +405,7 @@ mod tests {
 
     #[test]
     fn closed_producer_is_over_although_another_owner_still_knows_it() {
-        let mut producers = Producers::new(1);
-        producers.widen(REMEMBERED_PRODUCERS_MAX);
+        let mut producers = Producers { max: 1, ..Producers::default() };
         producers.bind_replicated(ProducerId(1), NOW).unwrap();
         come_and_close(&mut producers, 1);
         assert!(!producers.is_expected(ProducerId(1), NOW));

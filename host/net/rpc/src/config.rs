@@ -27,8 +27,6 @@ pub struct Config {
     pub payload_bytes_max: u32,
     /// Bytes queued to be written on one connection.
     pub queue_bytes_max: usize,
-    /// Lanes that a peer of an earlier release may send over one connection.
-    pub lanes_per_connection_max: usize,
     /// Time to reach one address.
     pub connect_timeout: Duration,
     /// Time for the whole handshake.
@@ -43,7 +41,7 @@ pub struct Config {
     pub ping_dead: Duration,
     /// Longest deadline of a request; longer ones are shortened.
     pub request_deadline_max: Duration,
-    /// Time for requests in flight and lanes to finish when a server stops.
+    /// Time for requests in flight to finish when a server stops.
     pub drain: Duration,
     /// Time for the peer to close the connection after this side has closed it.
     pub linger: Duration,
@@ -67,7 +65,6 @@ impl Default for Config {
             answer_bytes_max: limits::ANSWER_BYTES_MAX,
             payload_bytes_max: limits::PAYLOAD_BYTES_MAX,
             queue_bytes_max: limits::CONNECTION_QUEUE_BYTES_MAX,
-            lanes_per_connection_max: limits::LANES_PER_CONNECTION_MAX,
             connect_timeout: ms(limits::CONNECT_TIMEOUT_MS),
             hello_timeout: ms(limits::HELLO_TIMEOUT_MS),
             header_timeout: ms(limits::HEADER_TIMEOUT_MS),
@@ -107,10 +104,6 @@ impl Config {
                 (1..=limits::REQUESTS_PER_CONNECTION_MAX)
                     .contains(&self.requests_per_connection_max),
                 "requests_per_connection_max must be 1 to 256",
-            ),
-            (
-                self.lanes_per_connection_max <= limits::LANES_PER_CONNECTION_MAX,
-                "lanes_per_connection_max must be at most 32",
             ),
             (
                 self.payload_bytes_max <= limits::PAYLOAD_BYTES_MAX,

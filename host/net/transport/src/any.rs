@@ -7,7 +7,7 @@
 use crate::lines::SharedLine;
 use crate::shm::{Shm, ShmRegion, ShmRemote};
 use crate::transport::{Line, Region, Remote, Transport, TransportError};
-use crate::ucx::{Ucx, UcxAddress, UcxRegion, UcxRemote};
+use crate::ucx::{Ucx, UcxRegion, UcxRemote};
 use core::ops::Range;
 use core::ptr::NonNull;
 use std::os::fd::OwnedFd;
@@ -63,14 +63,6 @@ impl Local {
     }
 }
 
-/// Where an [`AnyRegion`] is.
-pub enum AnyAddress {
-    /// Its descriptor.
-    Shm(OwnedFd),
-    /// Its address for UCX.
-    Ucx(UcxAddress),
-}
-
 /// Calls the same method on whichever variant it is.
 macro_rules! each {
     ($kind:ident, $value:expr, $inner:ident => $call:expr) => {
@@ -81,32 +73,19 @@ macro_rules! each {
     };
 }
 
+/// New regions are in shared memory. A lane over UCX opens as one of [`crate::ucx::Paired`], and is
+/// converted.
 impl Transport for AnyTransport {
     type Region = AnyRegion;
     type Remote = AnyRemote;
-    type Address = AnyAddress;
+    type Address = OwnedFd;
 
-    fn register(&self, lines: usize) -> Result<(AnyRegion, AnyAddress), TransportError> {
-        match self {
-            Self::Shm(shm) => shm
-                .register(lines)
-                .map(|(region, address)| (AnyRegion::from(region), AnyAddress::Shm(address))),
-            Self::Ucx(ucx) => ucx
-                .register(lines)
-                .map(|(region, address)| (AnyRegion::from(region), AnyAddress::Ucx(address))),
-        }
+    fn register(&self, lines: usize) -> Result<(AnyRegion, OwnedFd), TransportError> {
+        Shm.register(lines).map(|(region, address)| (region.into(), address))
     }
 
-    fn connect(&self, address: AnyAddress, lines: usize) -> Result<AnyRemote, TransportError> {
-        match (self, address) {
-            (Self::Shm(shm), AnyAddress::Shm(address)) => {
-                shm.connect(address, lines).map(AnyRemote::from)
-            }
-            (Self::Ucx(ucx), AnyAddress::Ucx(address)) => {
-                ucx.connect(address, lines).map(AnyRemote::from)
-            }
-            _ => Err(TransportError::NoAddress),
-        }
+    fn connect(&self, address: OwnedFd, lines: usize) -> Result<AnyRemote, TransportError> {
+        Shm.connect(address, lines).map(AnyRemote::from)
     }
 
     fn progress(&self) -> usize {

@@ -47,7 +47,7 @@ pub mod ucx;
 pub mod waiting;
 
 #[cfg(not(loom))]
-pub use any::{AnyAddress, AnyRegion, AnyRemote, AnyTransport};
+pub use any::{AnyRegion, AnyRemote, AnyTransport};
 pub use heap::{Heap, HeapAddress, HeapRegion, HeapRemote};
 pub use mailbox::{Cursors, Full, LaneError, LaneSpec, Offer, Receiver, RefusedRange, Sender};
 #[cfg(not(loom))]

@@ -85,8 +85,8 @@ pub trait Region {
         false
     }
 
-    /// Whether a peer that reads this region can wake the process that writes it. Where it cannot,
-    /// an end that sleeps does not say so here. Its link wakes it, or it looks again after a while.
+    /// Whether an end that sleeps says so in this region, for its peer to wake it. Otherwise its
+    /// link asks for the wakeup.
     #[inline]
     fn wakes(&self) -> bool {
         true
@@ -186,12 +186,19 @@ pub enum TransportError {
     /// The peer's memory is gone, and most likely its process, too.
     #[error("the peer's memory is gone")]
     PeerGone,
-    /// The worker has too many regions, or too many that wait for their readers. Retry later.
-    #[error("too many regions are open or wait for their readers")]
+    /// The worker has too many regions. Retry later.
+    #[error("too many regions are open")]
     Busy,
     /// The two ends have no transport of UCX in common. That lasts until one of them restarts.
     #[error("no transport of UCX reaches the peer; compare UCX_TLS and UCX_NET_DEVICES")]
     Unreachable,
+    /// UCX has only its own TCP for messages, and must not use it. That lasts until the process
+    /// restarts.
+    #[error(
+        "UCX has no RDMA device, and its own TCP is off before UCX 1.24, because a reset \
+         connection can abort the process; UCX_TLS=tcp,shm switches it on"
+    )]
+    NoRdma,
     /// A UCX call failed.
     #[error("UCX call {call} failed: {reason}")]
     Ucx {

@@ -16,7 +16,6 @@ use zepto_cluster::topology::writers::Numbers;
 use zepto_core::copying::ContentsOf;
 use zepto_core::fetch::{Fetch, NoPage};
 use zepto_core::limits::{LANES_PER_SHARD_MAX, SUBSCRIBERS_PER_SHARD_MAX};
-use zepto_core::slot::Control;
 use zepto_core::{Epoch, NodeId, PartitionId, ProducerId};
 use zepto_journal::Recorder;
 use zepto_store::cold::Bounds;
@@ -62,15 +61,6 @@ pub enum ShardCommand<T: Transport> {
     /// Limits how fast this shard sends copies that only balance the nodes: bytes per second, zero
     /// for no limit.
     Limit(u64),
-    /// From now on, asks replicas whether they have room for more ticks: all members support that
-    /// request.
-    AskForRoom,
-    /// Lets new copies fetch their earlier ticks from now on. Follows [`Self::Errands`].
-    FillWithPages,
-    /// All members can report syncs apart from writes.
-    SyncApart,
-    /// All members remember this many producers, so a replica has room for those of several owners.
-    RememberProducers(usize),
     /// Lets the shard stop polling idle producer lanes until their producers signal.
     RestLanes,
     /// Wakes the resting (unpolled) lanes that their supervisors have ended, so that the shard
@@ -210,10 +200,6 @@ impl<T: Transport> Shard<T> {
                 }
             }
             ShardCommand::Limit(bytes_per_s) => self.send_lanes.pace.set(bytes_per_s),
-            ShardCommand::AskForRoom => self.send_lanes.begin_asking(),
-            ShardCommand::FillWithPages => self.send_lanes.pages = Some(self.fetcher.size),
-            ShardCommand::SyncApart => self.send_lanes.sync = Control::SyncApart,
-            ShardCommand::RememberProducers(count) => self.ledger.producers_mut().widen(count),
             ShardCommand::RestLanes => self.ingest_lanes.may_rest = true,
             ShardCommand::RouseLanes => self.ingest_lanes.rouse_ended(),
             ShardCommand::Thaw(partitions) => self.ledger.thaw(&partitions),

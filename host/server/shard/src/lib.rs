@@ -220,7 +220,12 @@ impl<T: Transport> Shard<T> {
             now,
         );
         self.ledger.hand_over();
-        let filled = self.send_lanes.fill(&mut self.ledger, self.fetcher.unchecked(), now);
+        let filled = self.send_lanes.fill(
+            &mut self.ledger,
+            self.fetcher.size,
+            self.fetcher.unchecked(),
+            now,
+        );
         work += usize::from(self.send_lanes.poll(&mut self.ledger, now));
         self.handed_over += work as u64;
         work += filled + self.settle(now);
@@ -304,8 +309,7 @@ impl<T: Transport> Shard<T> {
         self.subscribers.count()
     }
 
-    /// Whether work may arrive that nobody wakes the shard for, such as from a peer that runs an
-    /// earlier release.
+    /// Whether work may arrive that nobody wakes the shard for, such as the next step of a fill.
     pub fn needs_polling(&self) -> bool {
         self.ingest_lanes.awake.iter().any(IngestLane::needs_polling)
             || self.receive_lanes.iter().any(ReceiveLane::needs_polling)

@@ -146,8 +146,7 @@ pub enum IngestError {
 
 /// Time between two positions that the cluster keeps of a feed or a named producer.
 pub(crate) const KEEP_EVERY: Duration = Duration::from_secs(2);
-/// Longest sleep while a lane must be polled, because its answers arrive without a wakeup. Nodes of
-/// earlier releases send no wakeups.
+/// Longest sleep while a lane must be polled, because its answers arrive without a wakeup.
 const POLL_EVERY: Duration = Duration::from_micros(50);
 /// Longest sleep while ticks wait for a lane that may have to be requested again.
 const REQUEST_EVERY: Duration = Duration::from_millis(100);
@@ -426,7 +425,7 @@ impl<L: Lanes> Producer<L> {
     /// may still send a tick again. The producer must take no further tick.
     pub fn close(&mut self) {
         if self.is_final() && (self.feed.is_none() || self.is_feed_kept()) {
-            self.windows.iter_mut().flatten().for_each(|window| window.close(&self.ids));
+            self.windows.iter_mut().flatten().for_each(Window::close);
         }
     }
 

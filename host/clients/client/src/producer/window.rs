@@ -100,9 +100,9 @@ impl<T: Transport> Window<T> {
 
     /// Tells the receiver that no tick will be sent again. In a full lane, the remaining ids go
     /// unclosed, and expire like those of a producer that has crashed.
-    pub fn close(&mut self, ids: &[ProducerId]) {
-        for (index, &producer) in (0..self.introduced).zip(ids) {
-            if self.control(Control::CloseProducer { index, producer }).is_err() {
+    pub fn close(&mut self) {
+        for index in 0..self.introduced {
+            if self.control(Control::CloseProducer { index }).is_err() {
                 break;
             }
         }

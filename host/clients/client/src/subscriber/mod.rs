@@ -37,10 +37,10 @@ pub use receiver::{Lanes, Receiver, WantedLane};
 pub use start::SubscriberOptions;
 pub use waker::Waker;
 
+use crate::Client;
 use crate::market::Speed;
 use crate::producer::waiting::waiter;
 use crate::real::Real;
-use crate::{Client, ClientError};
 use arc_swap::{ArcSwap, Cache};
 use books::Books;
 use core::cell::Cell;
@@ -57,10 +57,10 @@ use std::sync::Arc;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use zepto_cluster::view::View;
+use zepto_core::Tick;
 use zepto_core::env::Env;
 use zepto_core::symbols::for_cluster;
 use zepto_core::time::Nanos;
-use zepto_core::{Epoch, Tick};
 use zepto_transport::waiting::{Agent, Poller, Waiter};
 
 /// Pause between two looks while the system cannot wait for the descriptor.
@@ -220,13 +220,6 @@ impl Subscriber {
 
     pub(crate) fn limit(&mut self, ticks_max: usize) {
         self.ticks_max = ticks_max.max(1);
-    }
-
-    /// The cursor of the first partition, if its owner runs a program without subscribers.
-    pub(crate) fn unsupported_at(&mut self) -> Option<(Epoch, u64)> {
-        let refusal = self.receiver.lanes().refusal.take();
-        refusal.filter(|refusal| matches!(refusal, ClientError::Unsupported(_)))?;
-        self.receiver.cursors().next().map(|cursor| (cursor.base_epoch, cursor.next))
     }
 
     /// Looks once more after the shards know that they must wake this subscriber.

@@ -7,7 +7,7 @@
 //!    differences of their ids; a symbol and a sequence for each floor; the fields of a bookmark.
 //! 3. Three numbers for each cursor, and a checksum.
 //!
-//! A position whose three lists are empty has format 1, which earlier releases read.
+//! A position whose three lists are empty has format 1.
 
 use super::origin::{Origin, digest};
 use crate::ClientError;

@@ -157,12 +157,6 @@ impl<L: Lanes> Receiver<L> {
         &mut self.lanes
     }
 
-    /// The name of [`Self::cursors`] in earlier releases.
-    #[doc(hidden)]
-    pub fn places(&self) -> impl Iterator<Item = &Cursor> {
-        self.cursors()
-    }
-
     /// How far the receiver is in each of its partitions.
     pub fn cursors(&self) -> impl Iterator<Item = &Cursor> {
         self.delivery.cursors.iter().flatten().map(|served| &served.cursor)

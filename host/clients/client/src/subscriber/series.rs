@@ -64,8 +64,8 @@ fn idle_pause() -> Duration {
 #[derive(Debug)]
 pub struct Subscription {
     pushed: Option<Pushed>,
-    /// The fallback without a subscriber: for an owner with an older program or that only other
-    /// members can reach, and beyond the limits of the process or the owner.
+    /// What asks if there is no subscriber: for an owner that only other members can reach, and
+    /// beyond the limits of the process or the owner.
     polled: Polled,
     runtime: Handle,
     waker: Waker,
@@ -196,14 +196,10 @@ impl Subscription {
             Some(Event::Resumed) => pushed.interruption = None,
             _ => {}
         }
-        let Some(text) = pushed.interruption.clone() else { return Ok(Vec::new()) };
-        let Some((base_epoch, from)) = pushed.subscriber().unsupported_at() else {
-            return Err(ClientError::Refused { reason: Refusal::Offline, text });
-        };
-        self.pushed = None;
-        self.polled.base_epoch = Some(base_epoch);
-        self.polled.from = from;
-        Ok(Vec::new())
+        match pushed.interruption.clone() {
+            Some(text) => Err(ClientError::Refused { reason: Refusal::Offline, text }),
+            None => Ok(Vec::new()),
+        }
     }
 }
 

@@ -218,8 +218,8 @@ impl Link for FromSocket {
         }
     }
 
-    fn needs_polling(&self, by_mailbox: bool) -> bool {
-        by_mailbox || self.has_credit
+    fn needs_polling(&self) -> bool {
+        self.has_credit
     }
 
     fn is_left(&self) -> bool {

@@ -11,15 +11,12 @@ mod sink;
 mod subscriber;
 mod to_socket;
 pub mod ucx;
-mod watch;
 
 pub use from_socket::{TakeLane, accept_lane};
 pub use open::{open_lane, open_rpc_lane};
-pub use sink::accept_shared_lane;
 pub use subscriber::{
     accept_subscriber_lane, connect_to_subscriber, open_subscriber_lane, subscriber_nonce,
 };
-pub use watch::watch_peer;
 
 use crate::real::random_128;
 use zepto_core::limits::RPC_LANE_SLOTS;

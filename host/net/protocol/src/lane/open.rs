@@ -15,7 +15,7 @@ use zepto_core::lock::Lock;
 use zepto_core::{Incarnation, NodeId};
 use zepto_rpc::Peers;
 use zepto_transport::mailbox::{LaneSender, LaneSpec, Opened};
-use zepto_transport::{Shm, Transport, connect_shm, connect_sparse};
+use zepto_transport::{Shm, Transport, connect_sparse};
 
 /// Time for one lane to open.
 pub(super) const OPEN_WITHIN: Duration = Duration::from_millis(LANE_OPEN_TIMEOUT_MS);
@@ -93,7 +93,7 @@ impl Connections {
                 Err(error) => return Err(error),
             }
         }
-        if request.purpose.is_replica() || !connection.version().lets_lanes_join() {
+        if request.purpose.is_replica() {
             return open_rpc_lane(peers, address, request).await;
         }
         let mut joinable = self.to(request.node, request.incarnation).lock_owned().await;
@@ -139,14 +139,8 @@ async fn open_shared(
     }
     let spec = LaneSpec { nonce, slots: request.slots };
     let user = connection.peer().extra.first_chunk().copied().map(u32::from_le_bytes);
-    let is_sparse = connection.version().has_lean_lanes();
-    let connected = tokio::task::spawn_blocking(move || {
-        if is_sparse {
-            connect_sparse(&socket, user, spec, &[], OPEN_WITHIN)
-        } else {
-            connect_shm(&socket, spec, &[], OPEN_WITHIN)
-        }
-    });
+    let connected =
+        tokio::task::spawn_blocking(move || connect_sparse(&socket, user, spec, &[], OPEN_WITHIN));
     let connected = connected.await.map_err(unknown)?.map_err(unknown)?;
     Ok(Some(opened(request, connected.into())))
 }

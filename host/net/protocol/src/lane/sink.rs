@@ -3,17 +3,13 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Wake, Waker};
-use tokio::sync::Notify;
 use zepto_core::Refusal;
 use zepto_core::lock::Lock;
 use zepto_rpc::Rejection;
 use zepto_rpc::{LaneEnd, LaneFailure, LaneSink, RefusedRange};
-use zepto_transport::mailbox::{LaneReceiver, LaneSender, Link};
+use zepto_transport::mailbox::{LaneSender, Link};
 use zepto_transport::waiting::Poller;
 use zepto_transport::{LaneError, Line, Receiver, Shm};
-
-/// The two ends of a ring: the sink that a connection fills, and the receiver that a shard reads.
-type SharedEnds = (Box<dyn LaneSink>, LaneReceiver<Shm>);
 
 /// The end of a ring from which a thread reads.
 pub(super) struct Ring {
@@ -27,21 +23,6 @@ pub(super) fn sink(slots: u32) -> Result<(Box<dyn LaneSink>, Ring), LaneError> {
     let reader = Arc::<Reader>::default();
     let sink = RingSink(LaneSender::new(sender, ToThread(Arc::clone(&reader))));
     Ok((Box::new(sink), Ring { receiver, reader }))
-}
-
-/// Accepts a lane on a connection for requests. Tasks fill the sink, and wait for `credit`; the
-/// thread that sleeps on `poller` gets the receiver.
-///
-/// # Errors
-/// Why the lane is refused.
-pub fn accept_shared_lane(
-    slots: u32,
-    poller: Arc<Poller>,
-    credit: Arc<Notify>,
-) -> Result<SharedEnds, Rejection> {
-    let (sink, Ring { receiver, reader }) = sink(slots).map_err(refusal)?;
-    reader.poller.get_or_init(|| poller);
-    Ok((sink, LaneReceiver::new(receiver, ToTask { credit, reader })))
 }
 
 pub(super) fn refusal(error: LaneError) -> Rejection {
@@ -128,22 +109,6 @@ impl Drop for ToThread {
     fn drop(&mut self) {
         self.0.is_left.store(true, Ordering::Release);
         self.0.signal();
-    }
-}
-
-/// Wakes the task that returns the credit of a ring.
-struct ToTask {
-    credit: Arc<Notify>,
-    reader: Arc<Reader>,
-}
-
-impl Link for ToTask {
-    fn published(&mut self, _: bool) {
-        self.credit.notify_one();
-    }
-
-    fn is_left(&self) -> bool {
-        self.reader.is_left()
     }
 }
 

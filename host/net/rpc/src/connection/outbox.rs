@@ -1,6 +1,6 @@
 //! The queue of frames to be written on one connection.
 //!
-//! Callers, handlers and lanes add frames; the connection's task takes them in batches. The queue
+//! Callers and handlers add frames; the connection's task takes them in batches. The queue
 //! has a limit in bytes, and a frame counts until the kernel has it. Control frames go first.
 //! Frames of one class keep their order. The lock is never held during a system call or a wait.
 
@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use zepto_core::lock::Lock;
 
-use tokio::sync::{Notify, OwnedSemaphorePermit};
+use tokio::sync::Notify;
 
 use crate::client::call::CallCell;
 use crate::connection::budget::Charge;
@@ -33,7 +33,6 @@ pub(crate) enum Class {
 #[expect(dead_code, reason = "held for its drop alone")]
 pub(crate) enum Hold {
     Nothing,
-    Permit(OwnedSemaphorePermit),
     Charge(Charge),
 }
 

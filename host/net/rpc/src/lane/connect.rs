@@ -52,7 +52,7 @@ pub(super) async fn connect(dial: Dial<'_>) -> Result<(LaneSocket, Vec<u8>), Cal
     let answer = answer.map_err(|error| failed(error.to_string()))?;
     let opened = match (answer.header.kind, answer.body) {
         (Kind::LaneOpened, Body::Whole(payload)) => payload,
-        (Kind::LaneClose | Kind::GoAway, Body::Whole(payload)) => {
+        (Kind::LaneClose, Body::Whole(payload)) => {
             let (code, text) = decode_reason(&payload).unwrap_or_default();
             return Err(match zepto_abi::Refusal::from_code(code) {
                 Some(reason) => CallError::Refused { reason, text },

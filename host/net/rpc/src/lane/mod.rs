@@ -1,9 +1,7 @@
 //! Lanes over TCP: 64-byte slots in one direction, credit in the other.
 //!
 //! A connection for lanes begins with one. The runtime makes the handshake; after that, the threads
-//! that own the ends of its lanes read and write the socket, and no task is in between. A server
-//! also takes lanes on connections for requests, from earlier releases. The frames are the same, so
-//! their servers take a first lane of this one, too.
+//! that own the ends of its lanes read and write the socket, and no task is in between.
 //!
 //! Further lanes *join* the connection with a LaneOpen frame and the next id. They have the window
 //! of the first one. No lane carries a slot before its LaneOpened frame, which the receiver sends
@@ -34,7 +32,6 @@ use thiserror::Error;
 use crate::connection::close::CloseReason;
 use crate::frame::{Kind, decode_reason, encode_reason};
 
-pub(crate) mod compat;
 mod connect;
 mod incoming;
 mod notes;
@@ -53,7 +50,7 @@ pub use sending::Sending;
 pub use side::SideChannel;
 pub use zepto_core::refusals::RefusedRange;
 
-/// The `extra` of a HELLO whose connection is for lanes. Earlier releases ignore it.
+/// The `extra` of a HELLO whose connection is for lanes.
 pub(crate) const OWN_CONNECTION: &[u8] = b"lane";
 /// The id of the lane with which such a connection begins.
 pub const FIRST_LANE: u64 = 1;
@@ -70,10 +67,6 @@ pub enum LaneEnd {
     /// The sender has finished, and everything is settled.
     #[error("finished")]
     Finished,
-    /// The receiver is stopping. All sent slots are settled; the others stay with the sender, for
-    /// another lane.
-    #[error("the receiver is stopping")]
-    GoAway,
     /// The peer ended the lane.
     #[error("ended by the peer: {0}")]
     Peer(String),
@@ -126,7 +119,7 @@ impl LaneEnd {
     /// The payload of a LaneClose frame.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let code = match self {
-            LaneEnd::Finished | LaneEnd::GoAway => CLOSE_FINISHED,
+            LaneEnd::Finished => CLOSE_FINISHED,
             LaneEnd::Protocol(_) => CLOSE_PROTOCOL,
             LaneEnd::Dropped => CLOSE_DROPPED,
             LaneEnd::Failed(_) | LaneEnd::Peer(_) | LaneEnd::Connection(_) => CLOSE_FAILED,

@@ -31,8 +31,6 @@ pub struct SendingConnection {
     initial: Sending,
     /// The number of slots sent, over all lanes.
     sent: u64,
-    /// The server is stopping: sent slots are settled, and no others are sent.
-    is_going_away: bool,
     trip: RoundTrip,
     /// Whether Nagle's algorithm is on; see [`FRAMES_PER_TRIP_MAX`].
     is_coalescing: bool,
@@ -77,7 +75,6 @@ impl SendingConnection {
             newest: FIRST_LANE,
             initial,
             sent: 0,
-            is_going_away: false,
             trip: RoundTrip::default(),
             is_coalescing: false,
         }
@@ -89,7 +86,7 @@ impl SendingConnection {
     }
 
     /// Opens a further lane, which `open` describes, and returns its id. Its slots wait until the
-    /// server has confirmed it. A server of an earlier release does not let lanes join.
+    /// server has confirmed it.
     pub fn join(&mut self, open: &[u8]) -> u64 {
         self.newest += 1;
         self.lanes.insert(self.newest, Lane { sending: self.initial.clone(), state: State::Asked });
@@ -124,7 +121,7 @@ impl SendingConnection {
         published: u64,
         mut slot: impl FnMut(u64) -> [u8; SLOT_BYTES],
     ) -> Result<(), LaneEnd> {
-        while self.flush()? && !self.is_going_away {
+        while self.flush()? {
             let lane = self.lanes.get_mut(&id).filter(|lane| lane.state == State::Open);
             let slots = lane.map_or(0..0, |lane| lane.sending.take(published, FRAME_SLOTS));
             if slots.is_empty() {
@@ -156,7 +153,7 @@ impl SendingConnection {
     /// # Errors
     /// Why the connection ends. The credit that came before counts.
     pub fn receive(&mut self) -> Result<(), LaneEnd> {
-        let Self { socket, lanes, is_going_away, .. } = self;
+        let Self { socket, lanes, .. } = self;
         // A lane may have left while frames for it were on their way.
         socket.read(|kind, id, payload| match kind {
             Kind::LaneCredit => lanes.get_mut(&id).map_or(Ok(()), |it| it.sending.credit(payload)),
@@ -170,10 +167,6 @@ impl SendingConnection {
                 let goes_on = lanes.values().any(|lane| lane.state != State::Ended);
                 if goes_on { Ok(()) } else { Err(LaneEnd::closed_by_peer(payload)) }
             }
-            Kind::GoAway => {
-                *is_going_away = true;
-                Ok(())
-            }
             kind => Err(LaneEnd::unexpected(kind)),
         })?;
         let open = self.lanes.values().filter(|lane| lane.state == State::Open);
@@ -183,7 +176,7 @@ impl SendingConnection {
             self.trip = RoundTrip { ends_at: self.sent, frames: 0 };
             self.set_coalescing(self.are_too_many(frames) && unsettled > 0)?;
         }
-        if self.is_going_away && unsettled == 0 { Err(LaneEnd::GoAway) } else { Ok(()) }
+        Ok(())
     }
 
     fn are_too_many(&self, frames: usize) -> bool {

@@ -2,7 +2,7 @@
 //! it; nothing here waits, and nothing is allocated once the buffers have grown.
 //!
 //! These threads may be away for a long time, so the connection sends no pings: the kernel notices
-//! a peer that is gone. It answers the pings of a server of an earlier release.
+//! a peer that is gone.
 
 use std::io::{self, ErrorKind, Read as _};
 use std::net::{Shutdown, TcpStream};
@@ -38,7 +38,6 @@ pub(super) struct LaneSocket {
     /// Frames to be sent, and how many of their bytes the peer will be able to read.
     frames: Vec<u8>,
     written: usize,
-    pong_due: Option<u64>,
 }
 
 impl LaneSocket {
@@ -67,12 +66,10 @@ impl LaneSocket {
             plain: Vec::new(),
             frames: Vec::new(),
             written: 0,
-            pong_due: None,
         })
     }
 
-    /// Reads once, and passes each complete frame but pings to `take`, with its lane. Returns the
-    /// bytes read.
+    /// Reads once, and passes each complete frame to `take`, with its lane. Returns the bytes read.
     pub fn read(
         &mut self,
         mut take: impl FnMut(Kind, u64, &[u8]) -> Result<(), LaneEnd>,
@@ -81,16 +78,13 @@ impl LaneSocket {
             0 => self.read_socket()?,
             unread => unread,
         };
-        let LaneSocket { reader, pong_due, .. } = self;
+        let reader = &mut self.reader;
         let mut take_frames = |mut input: &[u8]| {
             while let Some(frame) = reader.read(&mut input, &mut Unmetered).map_err(broken)? {
                 let Body::Whole(payload) = frame.body else {
                     return Err(LaneEnd::Failed("no memory for a frame".to_owned()));
                 };
-                match frame.header.kind {
-                    Kind::Ping => *pong_due = Some(frame.header.id),
-                    kind => take(kind, frame.header.id, &payload)?,
-                }
+                take(frame.header.kind, frame.header.id, &payload)?;
                 reader.reuse(payload);
             }
             Ok(())
@@ -134,8 +128,7 @@ impl LaneSocket {
             if self.written == self.frames.len() {
                 self.frames.clear();
                 self.written = 0;
-                let Some(id) = self.pong_due.take() else { return Ok(true) };
-                self.queue(Kind::Pong, id, |_| {});
+                return Ok(true);
             }
             let mut bytes = &self.frames[self.written..];
             if let Some(records) = &mut self.records {

@@ -9,16 +9,15 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-/// Requests in flight and open lanes of a server.
+/// Requests in flight of a server.
 #[derive(Debug, Default)]
 pub(crate) struct Load {
     arrivals: AtomicUsize,
     requests: AtomicUsize,
-    lanes: AtomicUsize,
     reached_zero: Notify,
 }
 
-/// A request or a lane that is about to be admitted or refused.
+/// A request that is about to be admitted or refused.
 #[must_use]
 pub(crate) struct Arrival<'a>(&'a Load);
 
@@ -32,7 +31,7 @@ impl Drop for Arrival<'_> {
 
 impl Load {
     /// Counts an arrival. Call it before reading the stage, and keep the result until the request
-    /// or lane has begun: then either it finds the server draining, or the server waits for it.
+    /// has begun: then either it finds the server draining, or the server waits for it.
     pub(crate) fn arrival(&self) -> Arrival<'_> {
         self.arrivals.fetch_add(1, Ordering::AcqRel);
         // With the fence in `idle`: at least one side sees what the other has written before.
@@ -50,21 +49,11 @@ impl Load {
         }
     }
 
-    pub(crate) fn lane_began(&self) {
-        self.lanes.fetch_add(1, Ordering::AcqRel);
-    }
-
-    pub(crate) fn lane_ended(&self) {
-        if self.lanes.fetch_sub(1, Ordering::AcqRel) == 1 {
-            self.reached_zero.notify_waiters();
-        }
-    }
-
     pub(crate) fn requests(&self) -> usize {
         self.requests.load(Ordering::Acquire)
     }
 
-    /// Waits until no request is in flight and no lane is open. Raise the stage before.
+    /// Waits until no request is in flight. Raise the stage before.
     pub(crate) async fn idle(&self) {
         // See `arrival`.
         fence(Ordering::SeqCst);
@@ -73,9 +62,9 @@ impl Load {
             tokio::pin!(reached_zero);
             // Registered before the check, so that a change in between is not missed.
             reached_zero.as_mut().enable();
-            // Arrivals are read first, because they turn into requests and lanes.
+            // Arrivals are read first, because they turn into requests.
             let is_decided = self.arrivals.load(Ordering::Acquire) == 0;
-            if is_decided && self.requests() == 0 && self.lanes.load(Ordering::Acquire) == 0 {
+            if is_decided && self.requests() == 0 {
                 return;
             }
             reached_zero.await;
@@ -96,8 +85,6 @@ pub struct DrainReport {
     pub left: usize,
     /// Age of the oldest unfinished request.
     pub oldest_left: Option<Duration>,
-    /// Lanes that did not settle in time.
-    pub lanes_left: usize,
     /// Connections that were cut off because their peers did not close them.
     pub cut_off: usize,
     /// Time from the stop signal to the end.
@@ -105,9 +92,9 @@ pub struct DrainReport {
 }
 
 impl DrainReport {
-    /// True when all accepted requests and all lanes finished.
+    /// True when all accepted requests finished.
     pub fn is_complete(&self) -> bool {
-        self.left == 0 && self.lanes_left == 0
+        self.left == 0
     }
 }
 
@@ -117,9 +104,6 @@ impl fmt::Display for DrainReport {
         write!(f, "drained {} connections in {took_ms} ms", self.connections)?;
         if let Some(oldest) = self.oldest_left {
             write!(f, ", {} requests unfinished, oldest {} ms", self.left, oldest.as_millis())?;
-        }
-        if self.lanes_left > 0 {
-            write!(f, ", {} lanes unfinished", self.lanes_left)?;
         }
         Ok(())
     }

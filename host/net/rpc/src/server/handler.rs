@@ -5,15 +5,12 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use tokio::sync::Notify;
 use tokio::time::Instant;
 use zepto_abi::Refusal;
 
 use crate::hello::{Hello, HelloRefusal, Welcome};
-use crate::lane::{LaneSink, OfferedLane};
+use crate::lane::OfferedLane;
 use crate::secure::{Authentication, Key, KeyId};
-
-const NO_LANES: &str = "this server takes no lanes";
 
 /// The peer of one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,22 +93,7 @@ pub trait Handler: Send + Sync + 'static {
 
     /// Takes over the connection of a lane, or refuses the lane. Must not block.
     fn take_lane(&self, _peer: &PeerInfo, lane: OfferedLane) {
-        lane.refuse(Refusal::NotReady, NO_LANES);
-    }
-
-    /// Opens a lane that a peer of an earlier release sends over its connection for requests.
-    /// `credit` must be signalled with `notify_one` after each change of the sink's credit. Must
-    /// not block.
-    ///
-    /// # Errors
-    /// Why the lane is refused.
-    fn open_shared_lane(
-        &self,
-        _peer: &PeerInfo,
-        _open: &[u8],
-        _credit: Arc<Notify>,
-    ) -> Result<Box<dyn LaneSink>, Rejection> {
-        Err(Rejection::new(Refusal::NotReady, NO_LANES))
+        lane.refuse(Refusal::NotReady, "this server takes no lanes");
     }
 
     /// The connection of an accepted peer ended. Must not block.

@@ -266,15 +266,13 @@ impl<H: Handler> AcceptLoop<H> {
         for session in shared.sessions.locked().values() {
             let (count, oldest) = session.in_flight();
             report.left += count;
-            report.lanes_left += session.lanes().len();
             report.oldest_left = report.oldest_left.max(oldest.map(|then| now - then));
         }
         if !report.is_complete() {
             tracing::warn!(
                 requests = report.left,
-                lanes = report.lanes_left,
                 oldest = ?report.oldest_left,
-                "drain timeout: aborting unfinished requests and lanes"
+                "drain timeout: aborting unfinished requests"
             );
         }
         // Phase 5: close.

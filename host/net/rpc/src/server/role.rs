@@ -1,26 +1,22 @@
-//! The server's side of a connection: admits or refuses requests and lanes.
+//! The server's side of a connection: admits or refuses requests.
 //!
 //! Only the connection's task uses it. Every complete request gets an answer. If there is no room
 //! for a payload, the payload is discarded as it arrives, and the request is refused by its id.
-//! Request and lane ids must grow, so a repeated frame is detected and not executed again.
+//! Request ids must grow, so a repeated frame is detected and not executed again.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use zepto_abi::Refusal;
 
-use crate::Rejection;
 use crate::connection::budget::Charge;
 use crate::connection::close::CloseReason;
 use crate::connection::duplex::Role;
 use crate::connection::outbox::OutFrame;
 use crate::counters::Traffic;
 use crate::frame::{Body, Frame, Header, Kind, PayloadBudget, encode_reason};
-use crate::lane::compat::SharedLane;
-use crate::lane::{LaneEnd, Receiving};
 use crate::server::handler::Handler;
 use crate::server::session::{CallSlot, Session, Stage};
 
@@ -29,7 +25,6 @@ pub(crate) struct ServerRole<H: Handler> {
     tasks: JoinSet<()>,
     last_request: u64,
     last_accepted: u64,
-    last_lane: u64,
     goaway_sent: bool,
     /// For the request that is being received: its charge, and why its payload is discarded.
     charge: Option<Charge>,
@@ -44,7 +39,6 @@ impl<H: Handler> ServerRole<H> {
             tasks: JoinSet::new(),
             last_request: 0,
             last_accepted: 0,
-            last_lane: 0,
             goaway_sent: false,
             charge: None,
             discard_reason: None,
@@ -97,66 +91,12 @@ impl<H: Handler> ServerRole<H> {
         let asked = Duration::from_millis(u64::from(header.deadline_ms));
         asked.min(self.session.server.config.request_deadline_max)
     }
-
-    fn open_lane(&mut self, id: u64, open: &[u8]) -> Result<(), CloseReason> {
-        if id <= self.last_lane {
-            return Err(CloseReason::Protocol(format!("lane id {id} after id {}", self.last_lane)));
-        }
-        self.last_lane = id;
-        let session = Arc::clone(&self.session);
-        let credit = Arc::default();
-        let _arrival = self.session.server.tally.load.arrival();
-        let receiving = match self.admit_lane(open, &credit) {
-            Ok(receiving) => receiving,
-            Err(Rejection { reason, text }) => {
-                let payload = encode_reason(reason.code(), &text);
-                session.send(OutFrame::new(Kind::LaneClose, id, payload));
-                return Ok(());
-            }
-        };
-        session.send(OutFrame::new(Kind::LaneOpened, id, receiving.opened().to_vec()));
-        let lane = Arc::new(SharedLane::new(receiving, credit));
-        session.lanes().insert(id, Arc::clone(&lane));
-        session.server.tally.load.lane_began();
-        self.tasks.spawn(async move {
-            if let Err(end) = lane.return_credit(id, &session.outbox).await {
-                session.end_lane(id, &end);
-            }
-        });
-        Ok(())
-    }
-
-    fn admit_lane(&self, open: &[u8], credit: &Arc<Notify>) -> Result<Receiving, Rejection> {
-        let server = &self.session.server;
-        if self.goaway_sent || self.session.stage() > Stage::Serving {
-            return Err(Rejection::new(Refusal::Draining, "the server is stopping"));
-        }
-        if self.session.lanes().len() >= server.config.lanes_per_connection_max {
-            return Err(Rejection::new(Refusal::LimitReached, "too many lanes on this connection"));
-        }
-        let sink = server.handler.open_shared_lane(&self.session.peer, open, Arc::clone(credit))?;
-        Receiving::new(sink)
-            .map_err(|error| Rejection::new(Refusal::LimitReached, error.to_string()))
-    }
-
-    fn lane_data(&self, id: u64, payload: &[u8]) -> Result<(), CloseReason> {
-        let lane = match self.session.lanes().get(&id) {
-            Some(lane) => Arc::clone(lane),
-            // Sent before the peer knew that the lane had ended.
-            None if id <= self.last_lane => return Ok(()),
-            None => return Err(CloseReason::Protocol(format!("lane {id} was never opened"))),
-        };
-        if let Err(end) = lane.data(payload) {
-            self.session.end_lane(id, &end);
-        }
-        Ok(())
-    }
 }
 
 impl<H: Handler> PayloadBudget for ServerRole<H> {
     fn grow(&mut self, header: &Header, capacity_bytes: usize) -> bool {
         if header.kind != Kind::Request {
-            // These payloads are small, or limited by the window of a lane.
+            // These payloads are limited by their kinds.
             return true;
         }
         if let Some(refusal) = self.refusal() {
@@ -188,19 +128,8 @@ impl<H: Handler> Role for ServerRole<H> {
 
     fn frame(&mut self, frame: Frame, now: Instant) -> Result<(), CloseReason> {
         let header = frame.header;
-        if header.kind == Kind::Request {
-            return self.request(&header, frame.body, now);
-        }
-        let Body::Whole(payload) = frame.body else {
-            return Err(CloseReason::Protocol("no memory for a frame".to_owned()));
-        };
         match header.kind {
-            Kind::LaneOpen => self.open_lane(header.id, &payload),
-            Kind::LaneData => self.lane_data(header.id, &payload),
-            Kind::LaneClose => {
-                self.session.remove_lane(header.id, &LaneEnd::closed_by_peer(&payload));
-                Ok(())
-            }
+            Kind::Request => self.request(&header, frame.body, now),
             // The client only reports why it closes the connection.
             Kind::GoAway => Ok(()),
             kind => Err(CloseReason::Protocol(format!("unexpected {kind:?} frame from a client"))),
@@ -254,17 +183,11 @@ impl<H: Handler> Role for ServerRole<H> {
         self.ended = true;
         self.session.server.tally.connection_ended(reason);
         self.tasks.abort_all();
-        let end = LaneEnd::Connection(reason.clone());
-        let lanes = std::mem::take(&mut *self.session.lanes());
-        for lane in lanes.into_values() {
-            self.session.server.tally.load.lane_ended();
-            lane.close(&end);
-        }
     }
 }
 
 impl<H: Handler> Drop for ServerRole<H> {
-    /// The runtime dropped the connection's task: the sinks must be notified anyway.
+    /// The runtime dropped the connection's task: its outbox must be closed and its end counted.
     fn drop(&mut self) {
         if !self.ended {
             let queued = self.session.outbox.close(CloseReason::Stopped);

@@ -1,4 +1,4 @@
-//! A connection of a server: its requests in flight, its lanes, and how it stops.
+//! A connection of a server: its requests in flight, and how it stops.
 //!
 //! Every admitted request gets exactly one answer: a response, refused (it was not started) or
 //! unknown (it was started, but did not finish). If a [`CallSlot`] is dropped without an answer, it
@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use tokio::time::{Instant, timeout_at};
 use zepto_abi::Refusal;
@@ -18,8 +18,6 @@ use crate::connection::budget::Charge;
 use crate::connection::outbox::{Class, Hold, OutFrame, Outbox, Rejected};
 use crate::frame::{Kind, encode_reason};
 use crate::hello::Role;
-use crate::lane::LaneEnd;
-use crate::lane::compat::SharedLane;
 use crate::server::Shared;
 use crate::server::handler::{Handler, HandlerError, PeerInfo};
 
@@ -54,7 +52,6 @@ pub(crate) struct Session<H: Handler> {
     /// Requests that count against the connection's limit. Lowered before an answer is queued, so
     /// that a peer that has the answer may send the next request.
     admitted: AtomicUsize,
-    lanes: Mutex<BTreeMap<u64, Arc<SharedLane>>>,
     stage: AtomicU8,
 }
 
@@ -67,7 +64,6 @@ impl<H: Handler> Session<H> {
             outbox: Arc::new(outbox),
             in_flight: Mutex::default(),
             admitted: AtomicUsize::new(0),
-            lanes: Mutex::default(),
             stage: AtomicU8::new(Stage::Serving as u8),
         }
     }
@@ -101,10 +97,6 @@ impl<H: Handler> Session<H> {
         self.admitted.load(Ordering::Acquire)
     }
 
-    pub(crate) fn lanes(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<SharedLane>>> {
-        self.lanes.locked()
-    }
-
     pub(crate) fn refuse(&self, id: u64, reason: Refusal, text: &str) {
         self.server.tally.request_refused(reason.code());
         self.send(OutFrame::new(Kind::Refused, id, encode_reason(reason.code(), text)));
@@ -114,21 +106,6 @@ impl<H: Handler> Session<H> {
     pub(crate) fn send(&self, frame: OutFrame) {
         if self.outbox.push(Class::Control, frame).is_err() {
             tracing::trace!(peer = %self.peer.address, "dropped a frame: the connection has ended");
-        }
-    }
-
-    /// Ends a lane; returns whether it was open.
-    pub(crate) fn remove_lane(&self, id: u64, end: &LaneEnd) -> bool {
-        let Some(lane) = self.lanes.locked().remove(&id) else { return false };
-        self.server.tally.load.lane_ended();
-        lane.close(end);
-        true
-    }
-
-    /// Ends a lane and notifies the peer, unless the lane has already ended.
-    pub(crate) fn end_lane(&self, id: u64, end: &LaneEnd) {
-        if self.remove_lane(id, end) {
-            self.send(OutFrame::new(Kind::LaneClose, id, end.encode()));
         }
     }
 }

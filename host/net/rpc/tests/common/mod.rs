@@ -6,7 +6,7 @@
     reason = "shared by several test programs; a helper that fails fails its test"
 )]
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 use zepto_abi::Refusal;
@@ -22,8 +22,8 @@ use zepto_rpc::Rejection;
 use zepto_rpc::frame::{Body, Frame, FrameReader, Kind, Unmetered, encode_frame};
 use zepto_rpc::{
     Authentication, CallError, ClusterSecret, Config, Connection, DrainReport, Handler,
-    HandlerError, Hello, HelloRefusal, HelloReply, Identity, LaneSink, OfferedLane, PeerInfo,
-    Peers, Server, Welcome,
+    HandlerError, Hello, HelloRefusal, HelloReply, Identity, OfferedLane, PeerInfo, Peers, Server,
+    Welcome,
 };
 
 pub const SECOND: Duration = Duration::from_secs(1);
@@ -55,9 +55,6 @@ pub fn large_request(kib: u16) -> Vec<u8> {
     vec![LARGE, a, b]
 }
 
-/// Makes the sink of the next shared lane, which signals its credit.
-pub type NextLane = Box<dyn FnOnce(Arc<Notify>) -> Box<dyn LaneSink> + Send>;
-
 #[derive(Default)]
 pub struct TestHandler {
     pub started: AtomicUsize,
@@ -65,7 +62,6 @@ pub struct TestHandler {
     pub hellos: AtomicUsize,
     pub closed: AtomicUsize,
     pub effects: Mutex<BTreeMap<Vec<u8>, usize>>,
-    pub lanes: Mutex<VecDeque<NextLane>>,
     pub offered: Mutex<Vec<OfferedLane>>,
     /// How the peer of the last call authenticated.
     pub authentication: Mutex<Option<Authentication>>,
@@ -104,16 +100,6 @@ impl Handler for TestHandler {
 
     fn take_lane(&self, _: &PeerInfo, lane: OfferedLane) {
         self.offered.lock().unwrap().push(lane);
-    }
-
-    fn open_shared_lane(
-        &self,
-        _: &PeerInfo,
-        _: &[u8],
-        credit: Arc<Notify>,
-    ) -> Result<Box<dyn LaneSink>, Rejection> {
-        let next = self.lanes.lock().unwrap().pop_front();
-        Ok(next.ok_or(Rejection::new(Refusal::NotReady, "no lane expected"))?(credit))
     }
 
     fn closed(&self, _: &PeerInfo) {
@@ -215,8 +201,13 @@ impl Raw {
 
     /// A client after an accepted HELLO.
     pub async fn client(address: &str) -> Raw {
+        Raw::greeting(address, &hello()).await
+    }
+
+    /// The same with another HELLO.
+    pub async fn greeting(address: &str, hello: &Hello) -> Raw {
         let mut raw = Raw::new(TcpStream::connect(address).await.unwrap());
-        raw.send(Kind::Hello, 0, 0, &hello().encode().unwrap()).await;
+        raw.send(Kind::Hello, 0, 0, &hello.encode().unwrap()).await;
         let reply = raw.frame().await.expect("an answer");
         let Body::Whole(payload) = reply.body else { panic!("no payload") };
         let reply = HelloReply::decode(&payload).expect("an answer");

@@ -216,9 +216,15 @@ async fn unexpected_frame_closes_connection() {
             encode_frame(Kind::LaneCredit, 1, 0, &[]),
             reason("unexpected LaneCredit frame from a client"),
         ),
-        (encode_frame(Kind::LaneData, 3, 0, &[0; 72]), reason("lane 3 was never opened")),
+        (
+            encode_frame(Kind::LaneData, 3, 0, &[0; 72]),
+            reason("unexpected LaneData frame from a client"),
+        ),
         (encode_frame(Kind::Request, 0, 9, &[]), reason("request id 0 after id 0")),
-        (encode_frame(Kind::LaneOpen, 0, 9, &[]), reason("lane id 0 after id 0")),
+        (
+            encode_frame(Kind::LaneOpen, 0, 9, &[]),
+            reason("unexpected LaneOpen frame from a client"),
+        ),
         (encode_frame(Kind::Hello, 0, 0, &[]), "a Hello frame after the handshake".to_owned()),
     ];
     for (bytes, text) in cases {

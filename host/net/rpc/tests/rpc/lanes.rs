@@ -5,13 +5,12 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::common::*;
-use tokio::sync::Notify;
 use zepto_abi::Refusal;
 use zepto_core::hash::mix;
-use zepto_rpc::frame::{Kind, decode_reason, encode_reason};
+use zepto_rpc::frame::{Kind, decode_reason};
 use zepto_rpc::lane::FIRST_LANE;
 use zepto_rpc::{
-    CallError, CloseReason, Config, LaneEnd, LaneFailure, LaneSink, OfferedLane, Peers,
+    CallError, CloseReason, Config, Hello, LaneEnd, LaneFailure, LaneSink, OfferedLane, Peers,
     ReceivingConnection, RefusedRange, SendingConnection,
 };
 
@@ -51,21 +50,13 @@ struct Sink {
     /// Never settle beyond this index.
     settle_max: u64,
     fail_at: u64,
-    /// Of a shared lane, whose sink settles everything at once.
-    wake: Option<Arc<Notify>>,
 }
 
 impl Sink {
     fn new(capacity: u64) -> (Sink, Log) {
         let log = Log::default();
-        let sink = Sink {
-            log: log.clone(),
-            random: 2,
-            capacity,
-            settle_max: u64::MAX,
-            fail_at: u64::MAX,
-            wake: None,
-        };
+        let sink =
+            Sink { log: log.clone(), random: 2, capacity, settle_max: u64::MAX, fail_at: u64::MAX };
         (sink, log)
     }
 }
@@ -87,9 +78,6 @@ impl LaneSink for Sink {
         }
         seen.unsettled_max = seen.unsettled_max.max(seen.received - seen.settled);
         assert!(seen.received - seen.settled <= self.capacity, "the window was exceeded");
-        if let Some(wake) = &self.wake {
-            wake.notify_one();
-        }
         Ok(slots.len())
     }
 
@@ -99,10 +87,10 @@ impl LaneSink for Sink {
     ) -> Result<Option<(u64, u64)>, LaneFailure> {
         let mut seen = self.log.get();
         self.random = mix(self.random);
-        if self.random.is_multiple_of(3) && self.wake.is_none() {
+        if self.random.is_multiple_of(3) {
             return Ok(None);
         }
-        let step = if self.wake.is_some() { u64::MAX } else { 1 + self.random % 200 };
+        let step = 1 + self.random % 200;
         let consumed = seen.consumed.saturating_add(step).min(seen.received);
         if self.random.is_multiple_of(7) && consumed > seen.consumed {
             let count = ((consumed - seen.consumed) / 2).max(1) as u32;
@@ -335,65 +323,9 @@ async fn refused_lane_reports_reason() {
     node.stopped().await;
 }
 
-/// Such a server pings, and sends GOAWAY when it stops.
-#[tokio::test]
-async fn lane_works_with_server_of_earlier_release() {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let server = tokio::spawn(async move {
-        let mut peer = Raw::server(&listener).await;
-        assert_eq!(peer.next().await, Some((Kind::LaneOpen, 1, b"shard 3".to_vec())));
-        peer.send(Kind::LaneOpened, 1, 0, &4u64.to_le_bytes()).await;
-        assert_eq!(peer.next().await, Some((Kind::LaneData, 1, data(0, 4))));
-        peer.send(Kind::Ping, 7, 0, &[]).await;
-        let pong = peer.frame().await.unwrap().header;
-        assert_eq!((pong.kind, pong.id), (Kind::Pong, 7));
-        peer.send(Kind::GoAway, 0, 0, &encode_reason(0, "stopping")).await;
-        peer.send(Kind::LaneCredit, 1, 0, [4u64.to_le_bytes(); 2].as_flattened()).await;
-        assert_eq!(peer.next().await.map(|(kind, ..)| kind), Some(Kind::LaneClose));
-    });
-    let mut outgoing = open(&address, Config::default()).await.unwrap();
-    let end =
-        end_of(|| outgoing.send(FIRST_LANE, 100, slot).and_then(|()| outgoing.receive())).await;
-    assert_eq!((&end, outgoing.sending(FIRST_LANE).unwrap().settled()), (&LaneEnd::GoAway, 4));
-    outgoing.close(&end);
-    within(server).await.unwrap();
-}
-
 fn data(first: u64, slots: u64) -> Vec<u8> {
     let slots = (0..slots).flat_map(|at| slot(first.wrapping_add(at) % 1000));
     first.to_le_bytes().into_iter().chain(slots).collect()
-}
-
-/// Opens a lane of 16 slots as an earlier release does: on its connection for requests.
-async fn open_shared(node: &Node, peer: &mut Raw, id: u64, settle_max: u64) -> Log {
-    let (sink, there) = Sink::new(16);
-    node.handler.lanes.lock().unwrap().push_back(Box::new(move |credit| {
-        Box::new(Sink { wake: Some(credit), settle_max, ..sink })
-    }));
-    peer.send(Kind::LaneOpen, id, 1000, b"").await;
-    assert_eq!(peer.next().await, Some((Kind::LaneOpened, id, 16u64.to_le_bytes().to_vec())));
-    there
-}
-
-#[tokio::test]
-async fn shared_lanes_get_credit_and_hold_up_a_drain() {
-    let linger = ms(50);
-    let drain = ms(50);
-    let config = Config { linger, drain, lanes_per_connection_max: 1, ..Config::default() };
-    let node = Node::start(config).await;
-    let mut peer = Raw::client(&node.address).await;
-    let there = open_shared(&node, &mut peer, 1, 20).await;
-    for (first, settled) in [(0, 16u64), (16, 20)] {
-        peer.send(Kind::LaneData, 1, 0, &data(first, 16)).await;
-        let (kind, _, credit) = peer.next().await.unwrap();
-        assert_eq!((kind, &credit[8..16]), (Kind::LaneCredit, &settled.to_le_bytes()[..]));
-    }
-    peer.send(Kind::LaneOpen, 2, 1000, b"").await;
-    let refusal = encode_reason(Refusal::LimitReached.code(), "too many lanes on this connection");
-    assert_eq!(peer.next().await, Some((Kind::LaneClose, 2, refusal)));
-    assert_eq!(node.stopped().await.lanes_left, 1, "an unsettled lane is reported");
-    assert_eq!(there.get().ends, [LaneEnd::Connection(CloseReason::Finished)]);
 }
 
 #[tokio::test]
@@ -406,21 +338,23 @@ async fn invalid_data_ends_lane_with_reason() {
         (0, 0, "invalid slot data of 0 bytes"),
         (7, 0, "invalid slot data of 0 bytes"),
     ];
-    let mut peer = Raw::client(&node.address).await;
-    for (lane, (first, slots, text)) in (1..).zip(cases) {
-        let there = open_shared(&node, &mut peer, lane, u64::MAX).await;
-        let payload = data(first, slots);
-        peer.send(Kind::LaneData, lane, 0, &payload).await;
+    for (first, slots, text) in cases {
+        let for_lanes = Hello { extra: b"lane".to_vec(), ..hello() };
+        let mut peer = Raw::greeting(&node.address, &for_lanes).await;
+        peer.send(Kind::LaneOpen, FIRST_LANE, 1000, b"shard 3").await;
+        let (sink, there) = Sink::new(16);
+        let mut incoming = offered(&node).await.accept(Box::new(sink)).unwrap();
+        incoming.answer().unwrap();
+        let window = 16u64.to_le_bytes().to_vec();
+        assert_eq!(peer.next().await, Some((Kind::LaneOpened, FIRST_LANE, window)));
+        peer.send(Kind::LaneData, FIRST_LANE, 0, &data(first, slots)).await;
+        let end = end_of(|| incoming.receive(alone)).await;
+        incoming.close(&end);
         let (kind, id, reason) = peer.next().await.unwrap();
-        assert_eq!((kind, id), (Kind::LaneClose, lane));
+        assert_eq!((kind, id), (Kind::LaneClose, FIRST_LANE));
         let expected = format!("protocol violation: {text}");
         assert_eq!(decode_reason(&reason).unwrap().1, expected);
         assert_eq!(there.get().ends, [LaneEnd::Protocol(text.to_owned())]);
-        // Data for a lane that has ended is ignored.
-        peer.send(Kind::LaneData, lane, 0, &payload).await;
     }
-    peer.send(Kind::Request, 1, 1000, &[ECHO]).await;
-    assert_eq!(peer.next().await.map(|(kind, ..)| kind), Some(Kind::Response), "still usable");
-    drop(peer);
     node.stopped().await;
 }

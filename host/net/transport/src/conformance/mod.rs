@@ -396,7 +396,7 @@ pub fn sleeping_receiver_is_woken_once<T: Transport>(pair: &mut Pair<T>) {
         assert!(!tx.publish(), "nothing was pushed");
         assert!(!tx.wakeup_due(), "the receiver has consumed everything");
         push(&mut tx, 1);
-        assert_eq!(tx.publish(), !rx.needs_polling(), "the receiver sleeps and has a slot");
+        assert_eq!(tx.publish(), rx.region().wakes(), "the receiver sleeps and has a slot");
         push(&mut tx, 1);
         assert!(!tx.publish(), "already woken");
         for _ in 0..4 {

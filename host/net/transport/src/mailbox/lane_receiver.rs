@@ -97,7 +97,7 @@ impl<T: Transport> LaneReceiver<T> {
 
     /// Whether slots may arrive without a wakeup.
     pub fn needs_polling(&self) -> bool {
-        self.link.needs_polling(self.receiver.needs_polling())
+        self.link.needs_polling()
     }
 
     /// Whether the sender is known to be gone.

@@ -124,7 +124,7 @@ impl<T: Transport> LaneSender<T> {
 
     /// Whether answers may arrive without a wakeup.
     pub fn needs_polling(&self) -> bool {
-        self.has_read_refusals || self.link.needs_polling(self.sender.needs_polling())
+        self.has_read_refusals || self.link.needs_polling()
     }
 
     /// The next refusal that the last poll found. [`LaneSender::wake`] follows the last one.

@@ -1,7 +1,7 @@
 //! Line and word numbers of the two regions of a lane, and the header that both sides check.
 //!
 //! Invariant: no other file knows line and word numbers. The documentation of the parent module has
-//! the table; the version changes when an earlier release could not use the table.
+//! the table.
 
 #[cfg(not(loom))]
 use zepto_core::limits::LANE_REFUSALS;
@@ -27,7 +27,6 @@ pub(crate) const HEADER_VERSION: usize = 1;
 pub(crate) const HEADER_SLOTS: usize = 2;
 pub(crate) const HEADER_REFUSALS: usize = 3;
 pub(crate) const HEADER_NONCE: usize = 4;
-pub(crate) const HEADER_WAKES: usize = 6;
 pub(crate) const HEADER_PAGED: usize = 7;
 pub(crate) const CURSORS: usize = 2;
 
@@ -78,14 +77,8 @@ pub(crate) fn write_header<R: Region>(region: &mut R, magic: u64, spec: &LaneSpe
     region.store(HEADER, HEADER_REFUSALS, REFUSALS);
     region.store(HEADER, HEADER_NONCE, spec.nonce as u64);
     region.store(HEADER, HEADER_NONCE + 1, (spec.nonce >> 64) as u64);
-    region.store(HEADER, HEADER_WAKES, u64::from(region.wakes()));
     region.fence();
     region.store(HEADER, HEADER_MAGIC, magic);
-}
-
-/// Whether the peer wakes this end for everything that it publishes.
-pub(crate) fn peer_wakes<R: Remote>(remote: &R) -> bool {
-    remote.load(HEADER, HEADER_WAKES) == 1
 }
 
 /// Checks the peer's header against the agreed lane. Returns false while no header has arrived.

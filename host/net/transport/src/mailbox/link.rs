@@ -34,10 +34,9 @@ pub trait Link: Send {
     /// This end is about to sleep, or has woken.
     fn set_parked(&mut self, _: bool) {}
 
-    /// Whether work may arrive without a wakeup. `by_mailbox` is the mailbox's own answer, from the
-    /// peer's header.
-    fn needs_polling(&self, by_mailbox: bool) -> bool {
-        by_mailbox
+    /// Whether work may arrive without a wakeup.
+    fn needs_polling(&self) -> bool {
+        false
     }
 
     /// Whether the other end is known to be gone. All that it published has been taken in.
@@ -76,7 +75,8 @@ impl Supervision {
     }
 }
 
-/// A link that wakes nobody. The flag is set when the other end is gone.
+/// A link that wakes nobody, for tests whose one thread drives both ends. The flag is set when the
+/// other end is gone.
 #[derive(Clone, Debug, Default)]
 pub struct Silent(pub Arc<AtomicBool>);
 

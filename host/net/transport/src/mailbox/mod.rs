@@ -34,8 +34,7 @@
 //! | 0 | 2 | capacity in slots, a power of two |
 //! | 0 | 3 | capacity of the refusals, a power of two |
 //! | 0 | 4, 5 | nonce of the lane, low and high half |
-//! | 0 | 6 | 1 if this end wakes the other for all that it publishes; 0 in earlier releases |
-//! | 0 | 7 | 1 if the ring is sparse and has a table of pages; never to an earlier release |
+//! | 0 | 7 | 1 if the ring is sparse and has a table of pages |
 //! | 1 | 0 | `parked`: odd while the sender sleeps, and never the same odd number twice |
 //! | 2 | 0 | `tail` |
 //! | 2 | 1 | number of refusals that the sender has read |
@@ -47,7 +46,7 @@
 //!
 //! | line | word | content |
 //! |---|---|---|
-//! | 0 | 0-6 | as above, with magic `zeptCRED` |
+//! | 0 | 0-5 | as above, with magic `zeptCRED` |
 //! | 0 | 7 | 1 if a device writes the slots, and this end wants their checksum |
 //! | 2 | 0 | `consumed` |
 //! | 2 | 1 | `settled` |
@@ -76,8 +75,7 @@
 //! more, and sleeps only if there is still nothing. After waking it calls `set_parked` with
 //! `false`, and polls. A sender wakes its receiver when [`Sender::publish`] returns true, and a
 //! receiver its sender when [`Receiver::wakeup_due`] does: at most once for each sleep.
-//! [`LaneSender`] and [`LaneReceiver`] do that through their [`Link`]. An end whose peer does not
-//! wake it, as with an earlier release, looks again after a while.
+//! [`LaneSender`] and [`LaneReceiver`] do that through their [`Link`].
 //!
 //! A lane with a sparse ring may *rest*: it stays parked while its thread works on other lanes.
 //! Its sender then [signals](Link::signal), which tells the thread which lane has work.

@@ -269,11 +269,6 @@ impl<T: Transport> Receiver<T> {
         self.parking.wakeup_due(&self.slots, SENDER_PARKED)
     }
 
-    /// Whether the sender may publish slots without waking this receiver.
-    pub fn needs_polling(&self) -> bool {
-        !layout::peer_wakes(&self.slots)
-    }
-
     /// Shows the sender whether this receiver is about to sleep. After `true`, poll once more
     /// before sleeping: a sender that published just before sent no wakeup. Set `false` after
     /// waking.
@@ -356,7 +351,7 @@ impl<T: Transport> Receiver<T> {
         if !self.open()? {
             return Ok(());
         }
-        // The sender of an earlier release gives no proof.
+        // A sender whose slots do not go by puts gives no proof.
         let proved = self.proof.map_or(0, |_| self.slots.load(CURSORS, layout::PROVED_TAIL));
         let tail = match proved {
             0 => self.slots.load(CURSORS, layout::TAIL),

@@ -199,11 +199,6 @@ impl<T: Transport> Sender<T> {
         self.parking.set(&mut self.region, SENDER_PARKED, is_parked);
     }
 
-    /// Whether slots wait for an answer of a receiver that does not wake this sender.
-    pub fn needs_polling(&self) -> bool {
-        self.seen.settled != self.tail && !layout::peer_wakes(&self.credit)
-    }
-
     /// Whether the receiver was resting when a wakeup was last due. It then needs a signal, which
     /// names the lane.
     pub fn is_resting(&self) -> bool {

@@ -27,7 +27,7 @@ use segment::Segment;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Shm;
 
-/// The same with regions that take memory as they are written. Earlier releases refuse them.
+/// The same with regions that take memory as they are written.
 #[derive(Clone, Copy, Debug)]
 pub struct SparseShm;
 

@@ -1,4 +1,4 @@
-//! Messages from peers: writes their lines into regions and delivers replies.
+//! Messages from peers: writes their lines into regions.
 //!
 //! A peer that has mapped a region or has its key sends no lines. Each message
 //! is checked before any part of it is written: a message changes nothing if its region is gone,
@@ -13,13 +13,11 @@ use crate::transport::{Line, TransportError};
 use core::ffi::c_void;
 use core::hash::BuildHasher;
 use core::ops::Deref;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::hash::RandomState;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
-use zepto_core::limits::{
-    UCX_ADDRESS_BYTES_MAX, UCX_MESSAGE_LINES_MAX, UCX_REGIONS_MAX, UCX_REPLIES_MAX,
-};
+use zepto_core::limits::{UCX_MESSAGE_LINES_MAX, UCX_REGIONS_MAX};
 use zepto_core::lock::Lock;
 
 /// Lines of a region in its reader's memory.
@@ -41,32 +39,19 @@ impl Deref for Lines {
     }
 }
 
-/// The head of a message, one line long.
+/// The head of a message, one line long. Lines follow, and perhaps a word to store after them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Head {
-    /// The reply for which a region waits; the address of the reader's memory follows.
-    Reply {
-        /// Number of the region at its writer.
-        number: u64,
-    },
-    /// The reader of a region is gone.
-    Gone {
-        /// Number of the region at its writer.
-        number: u64,
-    },
-    /// Lines follow, and perhaps a word to store after them.
-    Lines {
-        /// Number of the region at its reader.
-        number: u64,
-        /// Number of earlier messages with lines for the region.
-        sequence: u64,
-        /// First line in the region.
-        first: usize,
-        /// Number of lines.
-        count: usize,
-        /// The word to store.
-        store: Option<Word>,
-    },
+pub struct Head {
+    /// Number of the region at its reader.
+    pub number: u64,
+    /// Number of earlier messages for the region.
+    pub sequence: u64,
+    /// First line in the region.
+    pub first: usize,
+    /// Number of lines.
+    pub count: usize,
+    /// The word to store.
+    pub store: Option<Word>,
 }
 
 /// A word of a region and its new value.
@@ -80,38 +65,28 @@ pub struct Word {
     pub value: u64,
 }
 
-const REPLY: u64 = 1;
 const LINES: u64 = 2;
 const LINES_AND_WORD: u64 = 3;
-const GONE: u64 = 4;
 
 impl Head {
     /// Encodes the head.
     pub fn to_line(self) -> Line {
-        match self {
-            Self::Reply { number } => [REPLY, number, 0, 0, 0, 0, 0, 0],
-            Self::Gone { number } => [GONE, number, 0, 0, 0, 0, 0, 0],
-            Self::Lines { number, sequence, first, count, store } => {
-                let kind = if store.is_some() { LINES_AND_WORD } else { LINES };
-                let Word { line, word, value } =
-                    store.unwrap_or(Word { line: 0, word: 0, value: 0 });
-                let [first, count, line, word] = [first, count, line, word].map(|it| it as u64);
-                [kind, number, sequence, first, count, line, word, value]
-            }
-        }
+        let Self { number, sequence, first, count, store } = self;
+        let kind = if store.is_some() { LINES_AND_WORD } else { LINES };
+        let Word { line, word, value } = store.unwrap_or(Word { line: 0, word: 0, value: 0 });
+        let [first, count, line, word] = [first, count, line, word].map(|it| it as u64);
+        [kind, number, sequence, first, count, line, word, value]
     }
 
     fn read(line: &Line) -> Option<Self> {
         let [kind, number, sequence, first, count, line, word, value] = *line;
         let place = |word| usize::try_from(word).ok();
         let store = match kind {
-            REPLY => return Some(Self::Reply { number }),
-            GONE => return Some(Self::Gone { number }),
             LINES => None,
             LINES_AND_WORD => Some(Word { line: place(line)?, word: place(word)?, value }),
             _ => return None,
         };
-        Some(Self::Lines { number, sequence, first: place(first)?, count: place(count)?, store })
+        Some(Self { number, sequence, first: place(first)?, count: place(count)?, store })
     }
 }
 
@@ -124,35 +99,15 @@ struct Incoming {
     is_broken: Arc<AtomicBool>,
 }
 
-/// A region that this process writes.
-struct Written {
-    reply: Reply,
-    /// Set when the reader reports that it is gone.
-    is_gone: Arc<AtomicBool>,
-}
-
-enum Reply {
-    Awaited,
-    There(Vec<u8>),
-    Taken,
-}
-
 #[derive(Default)]
 struct Tables {
     /// Makes numbers unpredictable, because any process on the network can send to a worker.
     secret: RandomState,
     /// Numbers given out so far.
     numbers: u64,
-    written: BTreeMap<u64, Written>,
-    /// Entries of `written` that have not taken their reply.
-    waiting: usize,
     regions: BTreeMap<u64, Incoming>,
     /// Entries of `regions` that are written by message.
     plain: usize,
-    /// The last regions that were dropped before their reply arrived.
-    forgotten: VecDeque<u64>,
-    /// Replies to regions that are gone. Their readers still wait for lines.
-    orphans: Vec<Vec<u8>>,
 }
 
 impl Tables {
@@ -160,49 +115,10 @@ impl Tables {
         loop {
             self.numbers += 1;
             let number = self.secret.hash_one(self.numbers);
-            if !self.written.contains_key(&number) && !self.regions.contains_key(&number) {
+            if !self.regions.contains_key(&number) {
                 return number;
             }
         }
-    }
-
-    fn take_reply(&mut self, number: u64, data: &[u8]) {
-        if data.len() > UCX_ADDRESS_BYTES_MAX {
-            return;
-        }
-        match self.written.get_mut(&number) {
-            Some(Written { reply: reply @ Reply::Awaited, .. }) => {
-                *reply = Reply::There(data.to_vec());
-            }
-            Some(_) => {}
-            None => {
-                let place = self.forgotten.iter().position(|forgotten| *forgotten == number);
-                if place.and_then(|place| self.forgotten.remove(place)).is_some() {
-                    self.add_orphan(data.to_vec());
-                }
-            }
-        }
-    }
-
-    fn add_orphan(&mut self, reply: Vec<u8>) {
-        if self.orphans.len() < UCX_REPLIES_MAX {
-            self.orphans.push(reply);
-        }
-    }
-
-    fn forget(&mut self, number: u64) {
-        let Some(forgotten) = self.written.remove(&number) else { return };
-        match forgotten.reply {
-            Reply::Taken => return,
-            Reply::There(reply) => self.add_orphan(reply),
-            Reply::Awaited => {
-                if self.forgotten.len() >= UCX_REPLIES_MAX {
-                    self.forgotten.pop_front();
-                }
-                self.forgotten.push_back(number);
-            }
-        }
-        self.waiting -= 1;
     }
 
     fn close(&mut self, number: u64) {
@@ -212,7 +128,7 @@ impl Tables {
     }
 }
 
-/// The replies and lines that a worker expects.
+/// The regions of a worker that peers write.
 #[derive(Default)]
 pub struct Arrivals(Mutex<Tables>);
 
@@ -221,50 +137,9 @@ impl Arrivals {
         self.0.locked()
     }
 
-    /// Registers a region that waits for its reader's reply, and returns its number. The flag is
-    /// set when the reader reports that it is gone.
-    pub fn expect_reply(&self, is_gone: &Arc<AtomicBool>) -> Result<u64, TransportError> {
-        let mut tables = self.lock();
-        if tables.waiting >= UCX_REPLIES_MAX || tables.written.len() >= UCX_REGIONS_MAX {
-            return Err(TransportError::Busy);
-        }
-        tables.waiting += 1;
-        let number = tables.fresh_number();
-        let written = Written { reply: Reply::Awaited, is_gone: Arc::clone(is_gone) };
-        tables.written.insert(number, written);
-        Ok(number)
-    }
-
-    /// Whether the worker expects messages: replies or lines.
+    /// Whether the lines of any region arrive as messages.
     pub fn awaits_messages(&self) -> bool {
-        let tables = self.lock();
-        tables.waiting > 0 || tables.plain > 0
-    }
-
-    /// Returns the reply once it has arrived.
-    pub fn take_reply(&self, number: u64) -> Option<Vec<u8>> {
-        let mut tables = self.lock();
-        let written = tables.written.get_mut(&number)?;
-        let Reply::There(reply) = &mut written.reply else { return None };
-        let reply = core::mem::take(reply);
-        written.reply = Reply::Taken;
-        tables.waiting -= 1;
-        Some(reply)
-    }
-
-    /// Removes a region that this process wrote, and no longer expects its reply.
-    pub fn forget_reply(&self, number: u64) {
-        self.lock().forget(number);
-    }
-
-    /// Keeps a reply that cannot be used, so that its sender can be notified: it waits for lines.
-    pub fn add_orphan(&self, reply: Vec<u8>) {
-        self.lock().add_orphan(reply);
-    }
-
-    /// Returns the replies that cannot be used, such as those to regions that are gone.
-    pub fn take_orphans(&self) -> Vec<Vec<u8>> {
-        core::mem::take(&mut self.lock().orphans)
+        self.lock().plain > 0
     }
 
     /// Registers a region that a peer writes, and returns its number. The flag is set if the writer
@@ -293,22 +168,12 @@ impl Arrivals {
 
     /// Handles one message.
     pub fn take(&self, head: &Line, data: &[u8]) {
+        let Some(head) = Head::read(head) else { return };
         let mut tables = self.lock();
-        match Head::read(head) {
-            Some(Head::Reply { number }) => tables.take_reply(number, data),
-            Some(Head::Gone { number }) => {
-                if let Some(written) = tables.written.get(&number) {
-                    written.is_gone.store(true, Ordering::Release);
-                }
-            }
-            Some(Head::Lines { number, sequence, first, count, store }) => {
-                let Some(region) = tables.regions.get_mut(&number) else { return };
-                if region.take(sequence, first, count, store, data).is_none() {
-                    region.is_broken.store(true, Ordering::Release);
-                    tables.close(number);
-                }
-            }
-            None => {}
+        let Some(region) = tables.regions.get_mut(&head.number) else { return };
+        if region.take(head, data).is_none() {
+            region.is_broken.store(true, Ordering::Release);
+            tables.close(head.number);
         }
     }
 }
@@ -316,14 +181,8 @@ impl Arrivals {
 impl Incoming {
     /// Writes the lines and the word of a message. If it is invalid, writes nothing and returns
     /// `None`.
-    fn take(
-        &mut self,
-        sequence: u64,
-        first: usize,
-        count: usize,
-        store: Option<Word>,
-        data: &[u8],
-    ) -> Option<()> {
+    fn take(&mut self, head: Head, data: &[u8]) -> Option<()> {
+        let Head { sequence, first, count, store, .. } = head;
         let (chunks, rest) = data.as_chunks::<{ size_of::<Line>() }>();
         let lines = self.lines.get(first..first.checked_add(count)?)?;
         let is_complete =
@@ -392,7 +251,7 @@ mod tests {
         fn send(&self, sequence: u64, first: usize, data: &[Line], store: Option<Word>) -> bool {
             let number = self.number;
             let count = data.len();
-            let head = Head::Lines { number, sequence, first, count, store }.to_line();
+            let head = Head { number, sequence, first, count, store }.to_line();
             let data: Vec<u8> = data.iter().flatten().flat_map(|word| word.to_ne_bytes()).collect();
             self.take(&head, &data);
             !self.is_broken()
@@ -432,67 +291,19 @@ mod tests {
     fn truncated_message_breaks_region() {
         let inbox = Inbox::new(4);
         let number = inbox.number;
-        let head = Head::Lines { number, sequence: 0, first: 0, count: 2, store: None };
+        let head = Head { number, sequence: 0, first: 0, count: 2, store: None };
         inbox.take(&head.to_line(), &[0; 64]);
         assert!(inbox.is_broken());
     }
 
     #[test]
-    fn reply_is_delivered_only_once() {
-        let arrivals = Arrivals::default();
-        let is_gone = Arc::default();
-        let number = arrivals.expect_reply(&is_gone).unwrap();
-        assert_eq!(arrivals.take_reply(number), None);
-        arrivals.take(&Head::Reply { number }.to_line(), b"reply");
-        arrivals.take(&Head::Reply { number }.to_line(), b"again");
-        assert!(arrivals.awaits_messages());
-        assert_eq!(arrivals.take_reply(number), Some(b"reply".to_vec()));
-        assert_eq!(arrivals.take_reply(number), None);
-        assert!(!arrivals.awaits_messages());
-        for _ in 0..UCX_REPLIES_MAX {
-            arrivals.expect_reply(&is_gone).unwrap();
-        }
-        assert!(matches!(arrivals.expect_reply(&is_gone), Err(TransportError::Busy)));
-    }
-
-    #[test]
-    fn dropped_ends_are_noticed() {
-        let arrivals = Arrivals::default();
-        let is_gone = Arc::default();
-        let number = arrivals.expect_reply(&is_gone).unwrap();
-        arrivals.take(&Head::Gone { number: number + 1 }.to_line(), b"");
-        assert!(!is_gone.load(Ordering::Acquire));
-        arrivals.take(&Head::Gone { number }.to_line(), b"");
-        assert!(is_gone.load(Ordering::Acquire));
-        // A reply to a dropped region is kept, so that its reader can be notified.
-        arrivals.forget_reply(number);
-        assert!(!arrivals.awaits_messages());
-        arrivals.take(&Head::Reply { number }.to_line(), b"late");
-        assert_eq!(arrivals.take_orphans(), [b"late".to_vec()]);
-        assert!(arrivals.take_orphans().is_empty());
-        // So is a reply that arrived just before the drop, but not a repeated or unexpected one.
-        let number = arrivals.expect_reply(&is_gone).unwrap();
-        arrivals.take(&Head::Reply { number }.to_line(), b"in time");
-        arrivals.forget_reply(number);
-        assert_eq!(arrivals.take_orphans(), [b"in time".to_vec()]);
-        for number in [number, number + 1] {
-            arrivals.take(&Head::Reply { number }.to_line(), b"noise");
-        }
-        assert!(arrivals.take_orphans().is_empty());
-        let number = arrivals.expect_reply(&is_gone).unwrap();
-        let long = vec![0; UCX_ADDRESS_BYTES_MAX + 1];
-        arrivals.take(&Head::Reply { number }.to_line(), &long);
-        assert_eq!(arrivals.take_reply(number), None);
-    }
-
-    #[test]
     fn region_numbers_cannot_be_guessed() {
-        let numbers = |inbox: &Inbox| {
-            let next = || inbox.arrivals.expect_reply(&Arc::default()).unwrap();
-            [inbox.number, next(), next()]
+        let numbers = || {
+            let mut tables = Tables::default();
+            [(); 3].map(|()| tables.fresh_number())
         };
-        let ours = numbers(&Inbox::new(1));
-        let theirs = numbers(&Inbox::new(1));
+        let ours = numbers();
+        let theirs = numbers();
         assert!(ours.iter().all(|number| !theirs.contains(number)));
         assert_ne!(ours[1].wrapping_sub(ours[0]), ours[2].wrapping_sub(ours[1]));
     }

@@ -18,7 +18,7 @@ use crate::shm::now;
 use crate::transport::{Line, TransportError};
 use core::ffi::c_void;
 use core::ops::Range;
-use core::ptr::{NonNull, null, null_mut};
+use core::ptr::{NonNull, null_mut};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -66,7 +66,6 @@ pub struct Channel {
     in_transit: Option<*mut c_void>,
     /// Data of the message in transit, besides staged lines.
     head: Box<Line>,
-    reply: Vec<u8>,
     /// Set while the channel is closing: the time when that began, or when the peer last took a
     /// message.
     closing: Option<Instant>,
@@ -101,7 +100,6 @@ impl Channel {
             queue: Queue::default(),
             in_transit: None,
             head: Box::new([0; 8]),
-            reply: Vec::new(),
             closing: None,
         })
     }
@@ -192,13 +190,7 @@ impl Channel {
     }
 
     fn send(&mut self, next: Next) -> Outcome {
-        let number = self.number;
         match (next, self.target) {
-            (Next::Reply(region_address), _) => {
-                self.reply = region_address;
-                self.message(Head::Reply { number }, self.reply.as_ptr().cast(), self.reply.len())
-            }
-            (Next::Gone, _) => self.message(Head::Gone { number }, null(), 0),
             (Next::Tell(store), _) => self.message_with(0..0, store),
             (Next::Lines(lines, store), None) => self.message_with(lines, store),
             (Next::Lines(lines, None), Some(target)) => {
@@ -240,7 +232,7 @@ impl Channel {
         let number = self.number;
         let sequence = self.sequence;
         self.sequence += 1;
-        let head = Head::Lines { number, sequence, first: lines.start, count: lines.len(), store };
+        let head = Head { number, sequence, first: lines.start, count: lines.len(), store };
         let lines = &self.staging[lines];
         self.message(head, lines.as_ptr().cast(), size_of_val(lines))
     }

@@ -33,6 +33,13 @@ const REQUIRED: [(&CStr, &CStr); 6] = [
 /// UCX would open a connection on each path of an NDR card or a bonded port, and puts on several
 /// connections have no order. Its drivers know this setting, and warn about it if none is in use.
 const ONE_PATH: (&CStr, &CStr) = (c"IB_NUM_PATHS", c"1");
+/// The first UCX that survives a reset of its TCP connection while its handshake waits to be sent.
+/// Earlier ones go on using the endpoint that the failed send has destroyed: they abort at an
+/// assertion, or are built without it.
+const SURVIVES_RESETS: (u32, u32) = (1, 24);
+/// UCX does not wait for TCP connections: a firewall that drops packets would block its thread for
+/// two minutes. It warns about this setting if its TCP is not in use.
+const NO_WAITING: (&CStr, &CStr) = (c"TCP_CONN_NB", c"y");
 /// Has an entry `uverbsN` for each RDMA device.
 const RDMA_DEVICES: &str = "/dev/infiniband";
 
@@ -44,6 +51,8 @@ pub struct Context {
     /// The options with which it was opened.
     pub options: UcxOptions,
     pub rdma_devices: BTreeSet<String>,
+    /// Whether UCX would have chosen its own TCP, and is kept off it.
+    pub avoids_tcp: bool,
     process: u32,
     place: OnceLock<MemoryDomain>,
 }
@@ -65,6 +74,9 @@ pub struct UcxOptions {
     pub library: String,
     /// Network devices that UCX may use; `None` means all. `UCX_NET_DEVICES` takes precedence.
     pub devices: Option<String>,
+    /// Whether UCX may choose its own TCP in any version. By default, a version before 1.24 uses it
+    /// only if `UCX_TLS` names it.
+    pub allows_tcp: bool,
     /// Time for a peer to take a message of a closed lane. After that, the endpoint to the peer is
     /// closed, and with it every lane to this peer. The default is 30 s: a peer that was stopped
     /// for less time keeps its other lanes.
@@ -74,7 +86,7 @@ pub struct UcxOptions {
 impl Default for UcxOptions {
     fn default() -> Self {
         let close_timeout = Duration::from_millis(UCX_LAST_WORD_TIMEOUT_MS);
-        Self { library: LIBRARY.into(), devices: None, close_timeout }
+        Self { library: LIBRARY.into(), devices: None, allows_tcp: false, close_timeout }
     }
 }
 
@@ -131,7 +143,7 @@ impl Context {
         let failed = |call, status| UcxError::Call { call, reason: ucp.text(status) };
         let late = || UcxError::Call { call: "ucp_init", reason: gate::TOO_LATE.into() };
         let _pass = gate::enter().ok_or_else(late)?;
-        let config = configure(&ucp, options)?;
+        let Configured { config, avoids_tcp } = configure(&ucp, options)?;
         let params = sys::ContextParams {
             field_mask: sys::PARAM_FEATURES | sys::PARAM_WORKERS_SHARED,
             features: sys::FEATURE_MESSAGES | sys::FEATURE_PUTS | sys::FEATURE_WAKEUP,
@@ -153,7 +165,14 @@ impl Context {
         let info =
             printed::text(|to| unsafe { (ucp.functions.ucp_context_print_info)(handle, to) });
         let rdma_devices = printed::rdma_devices(&info);
-        Ok(Self { ucp, handle, options, rdma_devices, process, place: OnceLock::new() })
+        Ok(Self { ucp, handle, options, rdma_devices, avoids_tcp, process, place: OnceLock::new() })
+    }
+
+    /// Checks that UCX has something to carry messages. Shared memory does not count unless the
+    /// user has chosen it alone: over it, UCX does not notice the end of a peer.
+    pub fn check_path(&self) -> Result<(), TransportError> {
+        let has_none = self.avoids_tcp && self.rdma_devices.is_empty();
+        if has_none { Err(TransportError::NoRdma) } else { Ok(()) }
     }
 
     /// Equal for two processes that can share memory. `NOWHERE`, which matches none, if UCX may
@@ -177,8 +196,15 @@ impl Context {
     }
 }
 
+/// The configuration for a context.
+struct Configured {
+    config: sys::Config,
+    /// See [`Context::avoids_tcp`].
+    avoids_tcp: bool,
+}
+
 /// Reads the configuration from the environment and applies the options.
-fn configure(ucp: &Ucp, options: &UcxOptions) -> Result<sys::Config, UcxError> {
+fn configure(ucp: &Ucp, options: &UcxOptions) -> Result<Configured, UcxError> {
     let failed = |call, status| UcxError::Call { call, reason: ucp.text(status) };
     let mut config = null_mut();
     // SAFETY: NULL selects the `UCX_*` variables of the environment and the usual files.
@@ -195,6 +221,14 @@ fn configure(ucp: &Ucp, options: &UcxOptions) -> Result<sys::Config, UcxError> {
     let is_known = |name: &CStr| known.contains(&format!("UCX_{}=", name.to_string_lossy()));
     let required = REQUIRED.into_iter().filter(|(name, _)| is_known(name));
     let required = required.chain(may_use_rdma(devices.as_deref()).then_some(ONE_PATH));
+    let transports = known.lines().find_map(|line| line.strip_prefix("UCX_TLS="));
+    let without_tcp = transports.and_then(without_tcp);
+    let survives_resets = ucp.release >= SURVIVES_RESETS;
+    let is_chosen = survives_resets && without_tcp.is_some();
+    let is_unset = std::env::var_os("UCX_TCP_CONN_NB").is_none();
+    let required = required.chain((is_chosen && is_unset).then_some(NO_WAITING));
+    let without_tcp = without_tcp.filter(|_| !survives_resets && !options.allows_tcp);
+    let required = required.chain(without_tcp.as_deref().map(|it| (c"TLS", it)));
     for (name, value) in required.chain(devices.as_deref().map(|it| (c"NET_DEVICES", it))) {
         // SAFETY: as above, and both strings end with a zero.
         let status =
@@ -205,7 +239,18 @@ fn configure(ucp: &Ucp, options: &UcxOptions) -> Result<sys::Config, UcxError> {
             return Err(failed("ucp_config_modify", status));
         }
     }
-    Ok(config)
+    Ok(Configured { config, avoids_tcp: without_tcp.is_some() })
+}
+
+/// The value of `UCX_TLS` that also excludes UCX's own TCP. `None` if this one decides about it
+/// already: it lists the transports to use, or excludes `tcp`.
+fn without_tcp(transports: &str) -> Option<CString> {
+    let excluded = match transports.strip_prefix('^') {
+        None if transports == "all" => "^tcp".to_owned(),
+        Some(excluded) if excluded.split(',').all(|it| it != "tcp") => format!("{transports},tcp"),
+        _ => return None,
+    };
+    CString::new(excluded).ok()
 }
 
 /// Whether the machine has an RDMA device, and zepto does not confine UCX to other devices.
@@ -225,4 +270,18 @@ fn place() -> MemoryDomain {
     let user = rustix::process::geteuid().as_raw();
     let identity = format!("{} {} {user}", memory.display(), users.display());
     [digest(&boot), digest(identity.as_bytes())]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tcp_is_excluded_unless_the_user_has_decided() {
+        assert_eq!(without_tcp("all").as_deref(), Some(c"^tcp"));
+        assert_eq!(without_tcp("^ib,cma").as_deref(), Some(c"^ib,cma,tcp"));
+        for decided in ["tcp", "shm,tcp", "shm", "rc_verbs,ud_verbs", "^tcp", "^ib,tcp"] {
+            assert_eq!(without_tcp(decided), None, "{decided}");
+        }
+    }
 }

@@ -9,8 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Handles messages for one region.
 pub struct Inbox {
-    /// All expected replies and lines.
-    pub arrivals: Arrivals,
+    arrivals: Arrivals,
     lines: Arc<Lines>,
     is_broken: Arc<AtomicBool>,
     /// The region's number.

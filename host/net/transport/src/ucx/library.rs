@@ -66,7 +66,7 @@ pub enum UcxError {
     #[error(
         "UCX needs {needed_mib} MiB of locked memory for RDMA, and `ulimit -l` allows \
          {allowed_kib} KiB: raise that limit (systemd: LimitMEMLOCK=infinity; a container: \
-         --ulimit memlock=-1), or set UCX_TLS=tcp,shm"
+         --ulimit memlock=-1), or use the transport shm"
     )]
     LockedMemory {
         /// What all workers of the process need.

@@ -185,7 +185,7 @@ impl Link for UcxLink {
         self.polls_until.take_if(|until| now() >= *until);
     }
 
-    fn needs_polling(&self, _: bool) -> bool {
+    fn needs_polling(&self) -> bool {
         self.polls_until.is_some()
     }
 }

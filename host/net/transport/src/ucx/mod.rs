@@ -6,8 +6,7 @@
 //!
 //! The two ends of a [`Paired`] lane have an authenticated connection beside UCX. It carries that
 //! address with its remote key, the *grant*, and each end has a [`Path`], which wakes the other one
-//! and shows that UCX still delivers. Earlier releases know none of this. They get the address in a
-//! message of UCX, the *reply*.
+//! and shows that UCX still delivers.
 //!
 //! # Failures
 //! * *UCX is not installed*: the error of [`Ucx::open`] names the package. No binary links to UCX.
@@ -17,13 +16,15 @@
 //! * *The peer's process is stopped*: over TCP, some megabytes are still sent. Later messages wait
 //!   here, with their slots merged, until a failure detector decides. If a message of a closed lane
 //!   has waited for [`UcxOptions::close_timeout`], the endpoint is closed and drops all messages.
+//! * *A peer resets a connection of UCX's own TCP during its handshake*: before UCX 1.24, the
+//!   process may abort. So these versions use their TCP only if they are told to (see `context`).
 //! * *This process exits*: see `gate`.
 //! * *One end is dropped*: it notifies the other end, whose [`Region::is_left`] or
-//!   [`Remote::is_left`] then returns true, even if the end was dropped before the reply arrived.
-//!   The notice cannot always be sent, so a caller that waits for a lane to open needs a timeout.
+//!   [`Remote::is_left`] then returns true. An end that has no grant yet cannot send that
+//!   notice, so a caller that waits for a lane to open watches the other connection, too.
 //!   Messages for a region that is gone are dropped.
 //!
-//! Only [`Transport::progress`] makes progress: without it, no end receives anything over TCP.
+//! Only [`Ucx::progress`] makes progress: without it, no end receives anything over TCP.
 //!
 //! [`Region::is_left`]: crate::Region::is_left
 //! [`Remote::is_left`]: crate::Remote::is_left
@@ -58,14 +59,14 @@ pub use remote::UcxRemote;
 
 /// Decoders of data from peers, for fuzz targets.
 pub mod decoders {
-    pub use super::arrivals::{Arrivals, Head, Word};
+    pub use super::arrivals::{Head, Word};
     pub use super::inbox::Inbox;
     pub use super::memory::Key;
     pub use super::paired::Grant;
     pub use super::region_address::RegionAddress;
 }
 
-use crate::transport::{Transport, TransportError};
+use crate::transport::TransportError;
 use context::Context;
 use core::fmt;
 use core::time::Duration;
@@ -144,12 +145,12 @@ impl Ucx {
         Locked::reserve(each * u64::from(workers)).map(drop)
     }
 
-    /// Whether UCX notices the failure of a peer. With shared memory alone, it does not.
-    pub fn notices_failures(&self) -> bool {
-        self.worker.notices_failures
+    /// Drives outstanding work and returns how much was done; zero if nothing was outstanding.
+    pub fn progress(&self) -> usize {
+        self.worker.progress()
     }
 
-    /// As [`Transport::progress`], for a thread other than the one that sleeps on the worker.
+    /// As [`Self::progress`], for a thread other than the one that sleeps on the worker.
     pub fn help(&self) {
         self.worker.help();
     }
@@ -206,6 +207,8 @@ pub struct UcxReport {
     pub devices: Option<String>,
     /// The RDMA devices among them.
     pub rdma_devices: Vec<String>,
+    /// Whether UCX is kept off its own TCP.
+    pub avoids_tcp: bool,
     /// Bytes of locked memory that workers and lanes have reserved.
     pub locked_bytes: u64,
     /// `ulimit -l` in bytes, if there is a limit.
@@ -231,6 +234,7 @@ pub fn report() -> Option<UcxReport> {
         is_hooked: context.ucp.is_hooked(),
         devices,
         rdma_devices: context.rdma_devices.iter().cloned().collect(),
+        avoids_tcp: context.avoids_tcp,
         locked_bytes: locked::reserved(),
         locked_bytes_max: locked::limit(),
         variables,
@@ -241,54 +245,26 @@ pub fn report() -> Option<UcxReport> {
 #[derive(Clone, Debug)]
 pub struct UcxAddress(pub Vec<u8>);
 
-/// Lanes with earlier releases: replies travel through UCX, and so have no key.
-impl Transport for Ucx {
-    type Region = UcxRegion;
-    type Remote = UcxRemote;
-    type Address = UcxAddress;
-
-    fn register(&self, lines: usize) -> Result<(UcxRegion, UcxAddress), TransportError> {
-        UcxRegion::new(&self.worker, lines, None)
-    }
-
-    fn connect(&self, address: UcxAddress, lines: usize) -> Result<UcxRemote, TransportError> {
-        UcxRemote::new(&self.worker, &address, lines, None)
-    }
-
-    fn progress(&self) -> usize {
-        let done = self.worker.progress();
-        for reply in self.worker.arrivals.take_orphans() {
-            region::reject_reply(&self.worker, &reply);
-        }
-        done
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transport::{Region, Remote};
+    use crate::transport::{Region, Transport};
     use arrivals::Lines;
 
     #[test]
-    fn reader_notices_failed_attach() {
-        const ROUNDS: usize = 1_000_000;
-        let open = || Ucx::open(&UcxOptions::default()).expect("UCX, for these tests");
-        let here = open();
-        let there = open();
+    fn writer_notices_failed_attach() {
+        let options = UcxOptions { allows_tcp: true, ..UcxOptions::default() };
+        let workers = [(); 2].map(|()| Ucx::open(&options).expect("UCX, for these tests"));
+        let [here, there] = workers.clone().map(Paired::new);
         let (mut region, region_address) = here.register(1).expect("a region");
         let remote = there.connect(region_address, 1).expect("its reader");
         assert!(matches!(*remote.mirror.lines, Lines::Mapped(_)), "memory may be shared here");
-        // As if another region had taken over the segment's number before the reply arrived.
+        // As if another region had taken over the segment's number before the grant arrived.
         remote.mirror.status().store(REGION_NUMBER, !remote.mirror.number);
-        let both_notice = |_| {
-            here.progress();
-            there.progress();
-            region.advance();
-            std::thread::yield_now();
-            region.is_left() && remote.is_left()
-        };
-        assert!((0..ROUNDS).any(both_notice));
-        assert_eq!(Way::ALL.map(|way| here.regions(way)), [0; 3]);
+        here.give_grant(&there.take_grant().expect("a grant")).expect("it is intact");
+        region.advance();
+        assert!(region.is_left());
+        assert!(Path::new(&region, &remote).is_none(), "so the handshake tells the reader");
+        assert_eq!(Way::ALL.map(|way| workers[0].regions(way)), [0; 3]);
     }
 }

@@ -45,11 +45,13 @@ impl Transport for Paired {
     type Address = UcxAddress;
 
     fn register(&self, lines: usize) -> Result<(UcxRegion, UcxAddress), TransportError> {
-        UcxRegion::new(&self.ucx.worker, lines, Some(Arc::clone(&self.grants)))
+        self.ucx.worker.context.check_path()?;
+        UcxRegion::new(&self.ucx.worker, lines, Arc::clone(&self.grants))
     }
 
     fn connect(&self, address: UcxAddress, lines: usize) -> Result<UcxRemote, TransportError> {
-        UcxRemote::new(&self.ucx.worker, &address, lines, Some(&self.grants))
+        self.ucx.worker.context.check_path()?;
+        UcxRemote::new(&self.ucx.worker, &address, lines, &self.grants)
     }
 
     fn progress(&self) -> usize {

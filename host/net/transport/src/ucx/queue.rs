@@ -8,10 +8,6 @@ use zepto_core::limits::{UCX_MESSAGE_LINES_MAX, UCX_QUEUE_MAX};
 /// A queued operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
-    /// Sends the address of the reader's memory to the writer.
-    Reply(Vec<u8>),
-    /// Notifies the writer that the reader is gone.
-    Gone,
     /// Sends cache lines from the local send buffer.
     Put(Range<usize>),
     /// Stores one word, after all earlier operations.
@@ -77,8 +73,6 @@ impl Queue {
     /// Takes the next operation. In a message, lines travel with the store after them.
     pub fn next(&mut self, is_message: bool) -> Option<Next> {
         let lines = match self.0.pop_front()? {
-            Op::Reply(region_address) => return Some(Next::Reply(region_address)),
-            Op::Gone => return Some(Next::Gone),
             Op::Tell(word) => return Some(Next::Tell(word)),
             Op::Store(word) | Op::StoreFirst(word) => return Some(Next::Lines(0..0, Some(word))),
             Op::Put(lines) => lines,
@@ -101,8 +95,6 @@ impl Queue {
 #[derive(Debug, PartialEq, Eq)]
 pub enum Next {
     Tell(Option<Word>),
-    Reply(Vec<u8>),
-    Gone,
     Lines(Range<usize>, Option<Word>),
 }
 

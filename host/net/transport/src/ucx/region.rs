@@ -12,7 +12,7 @@ use crate::lines::SharedLine;
 use crate::transport::{Line, Region, TransportError, checked_bytes};
 use core::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use zepto_core::limits::UCX_MESSAGE_LINES_MAX;
 
 /// Lines that this process writes. `Send`, one writer.
@@ -21,10 +21,8 @@ pub struct UcxRegion {
     staging: Staging,
     state: State,
     number: u64,
-    /// Set when the reader reports that it is gone.
-    is_gone: Arc<AtomicBool>,
-    /// Where its grant arrives. Without it, the region waits for a reply.
-    grants: Option<Arc<Grants>>,
+    /// Where its grant arrives.
+    grants: Arc<Grants>,
 }
 
 enum State {
@@ -41,19 +39,14 @@ impl UcxRegion {
     pub(super) fn new(
         worker: &Arc<Worker>,
         lines: usize,
-        grants: Option<Arc<Grants>>,
+        grants: Arc<Grants>,
     ) -> Result<(Self, UcxAddress), TransportError> {
         checked_bytes(lines)?;
-        let is_gone = Arc::default();
-        let number = match &grants {
-            Some(grants) => grants.next_number(),
-            None => worker.arrivals.expect_reply(&is_gone)?,
-        };
+        let number = grants.next_number();
         // A network that loses only large packets must not seem to work.
         let state = State::Waiting { written: lines.min(UCX_MESSAGE_LINES_MAX) };
         let staging = channel::staging(lines);
-        // From here on, dropping the region also removes it from the expected replies.
-        let region = Self { worker: Arc::clone(worker), staging, state, number, is_gone, grants };
+        let region = Self { worker: Arc::clone(worker), staging, state, number, grants };
         Ok((region, UcxAddress(worker.region_address(number, lines, None).encode()?)))
     }
 
@@ -70,19 +63,8 @@ impl UcxRegion {
     #[cold]
     fn try_open(&mut self) {
         let State::Waiting { written } = self.state else { return };
-        let opened = match &self.grants {
-            Some(grants) => {
-                let Some(grant) = grants.take(self.number) else { return };
-                self.open(&grant.reader, grant.key.as_ref(), written)
-            }
-            None => {
-                let Some(reply) = self.worker.arrivals.take_reply(self.number) else { return };
-                // The reader may still wait for lines, as when it is only unreachable from here.
-                RegionAddress::decode(&reply)
-                    .and_then(|reader| self.open(&reader, None, written))
-                    .inspect_err(|_| self.worker.arrivals.add_orphan(reply))
-            }
-        };
+        let Some(grant) = self.grants.take(self.number) else { return };
+        let opened = self.open(&grant.reader, grant.key.as_ref(), written);
         self.state = opened.map_or(State::Unreachable, |channel| State::Open(Arc::new(channel)));
     }
 
@@ -102,11 +84,8 @@ impl UcxRegion {
         }
         self.send(&channel, 0..written);
         let ready = Word { line: self.lines(), word: READY, value: channel.way as u64 + 1 };
-        match self.grants {
-            // As a message, because wakeups must arrive, too.
-            Some(_) => channel.push(Op::Tell(Some(ready))),
-            None => channel.store(ready),
-        }
+        // As a message, because wakeups must arrive, too.
+        channel.push(Op::Tell(Some(ready)));
         Ok(channel)
     }
 
@@ -176,12 +155,11 @@ impl Region for UcxRegion {
     }
 
     fn is_left(&self) -> bool {
-        let is_left = match &self.state {
+        match &self.state {
             State::Open(channel) => channel.is_left(),
             State::Waiting { .. } => false,
             State::Unreachable => true,
-        };
-        is_left || self.is_gone.load(Ordering::Acquire)
+        }
     }
 
     fn needs_proof(&self) -> bool {
@@ -203,13 +181,10 @@ impl Region for UcxRegion {
 
 impl Drop for UcxRegion {
     fn drop(&mut self) {
-        // A reader that has replied must learn that this region is closed.
+        // A reader whose grant has arrived must learn that this region is closed.
         self.try_open();
         if let State::Open(channel) = &self.state {
             close(channel, self.lines());
-        }
-        if self.grants.is_none() {
-            self.worker.arrivals.forget_reply(self.number);
         }
     }
 }
@@ -217,13 +192,4 @@ impl Drop for UcxRegion {
 /// Tells the reader of a region of so many lines that nothing more comes. Its key may be void.
 pub fn close(channel: &ChannelHandle, lines: usize) {
     channel.shut(Word { line: lines, word: CLOSED, value: 1 });
-}
-
-/// Notifies a reader whose writer was gone before the reply could be used.
-pub fn reject_reply(worker: &Arc<Worker>, reply: &[u8]) {
-    let Ok(reader) = RegionAddress::decode(reply) else { return };
-    let reader = RegionAddress { segment: None, ..reader };
-    if let Ok(channel) = worker.open_channel(&reader, None, channel::staging(0)) {
-        close(&channel, reader.lines as usize);
-    }
 }

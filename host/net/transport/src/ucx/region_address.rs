@@ -1,7 +1,7 @@
 //! The address of a region: where it is, and which worker serves it.
 //!
-//! The writer's address reaches the reader over RPC, and the reader's address comes back in a
-//! message. UCX trusts every byte of a worker's address and may end the process if it is wrong, so
+//! The writer's address reaches the reader over TCP, and the reader's address comes back in a
+//! grant. UCX trusts every byte of a worker's address and may end the process if it is wrong, so
 //! a region address has a checksum. This detects damage, not forgery: peers that may open lanes are
 //! trusted.
 

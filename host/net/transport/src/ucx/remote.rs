@@ -3,7 +3,6 @@
 use super::arrivals::Lines;
 use super::memory::{Key, Memory};
 use super::paired::{Grant, Grants};
-use super::queue::Op;
 use super::region_address::RegionAddress;
 use super::worker::{ChannelHandle, Worker};
 use super::{CLOSED, READY, REGION_NUMBER, UcxAddress, channel};
@@ -18,9 +17,8 @@ pub struct UcxRemote {
     pub(super) mirror: Arc<Mirror>,
     is_ready: Cell<bool>,
     is_broken: Arc<AtomicBool>,
-    /// Carries the reply, and keeps the endpoint open.
+    /// Keeps the endpoint to the writer open, and tells when it fails.
     back: ChannelHandle,
-    has_replied: bool,
     takes_puts: bool,
 }
 
@@ -50,7 +48,7 @@ impl UcxRemote {
         worker: &Arc<Worker>,
         address: &UcxAddress,
         count: usize,
-        grants: Option<&Grants>,
+        grants: &Grants,
     ) -> Result<Self, TransportError> {
         let expected = checked_bytes(count)? as u64;
         // The channel to the writer maps no memory, even if the address names a segment.
@@ -60,7 +58,7 @@ impl UcxRemote {
             return Err(TransportError::WrongSize { expected, found });
         }
         let back = worker.open_channel(&writer, None, channel::staging(0))?;
-        let (lines, key) = allocate(worker, &writer, grants.is_some() && back.has_puts())?;
+        let (lines, key) = allocate(worker, &writer, back.has_puts())?;
         let segment = if let Lines::Mapped(memory) = &lines { memory.segment } else { None };
         let lines = Arc::new(lines);
         let is_broken = Arc::default();
@@ -69,12 +67,8 @@ impl UcxRemote {
         mirror.status().store(REGION_NUMBER, number);
         let takes_puts = key.is_some();
         let reader = worker.region_address(number, count, segment);
-        match grants {
-            Some(grants) => grants.issue(&Grant { region: writer.number, reader, key })?,
-            None => back.push(Op::Reply(reader.encode()?)),
-        }
-        let has_replied = grants.is_none();
-        Ok(Self { mirror, is_ready: false.into(), is_broken, back, has_replied, takes_puts })
+        grants.issue(&Grant { region: writer.number, reader, key })?;
+        Ok(Self { mirror, is_ready: false.into(), is_broken, back, takes_puts })
     }
 
     /// The region's lines, which never move.
@@ -135,13 +129,5 @@ impl Remote for UcxRemote {
         self.back.is_left()
             || self.is_broken.load(Ordering::Acquire)
             || self.mirror.status().load(CLOSED) != 0
-    }
-}
-
-impl Drop for UcxRemote {
-    fn drop(&mut self) {
-        if self.has_replied {
-            self.back.push(Op::Gone);
-        }
     }
 }

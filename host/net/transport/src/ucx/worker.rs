@@ -46,8 +46,6 @@ pub struct Worker {
     pub arrivals: Arc<Arrivals>,
     /// Readable after [`Self::arm`], once there is work.
     pub descriptor: RawFd,
-    /// Whether its endpoints notice the failure of a peer.
-    pub notices_failures: bool,
     inner: Mutex<Inner>,
     _locked: Locked,
 }
@@ -101,7 +99,6 @@ impl Worker {
             address: Vec::new(),
             arrivals: Arc::default(),
             descriptor: -1,
-            notices_failures: false,
             inner,
             _locked: locked,
         };
@@ -111,9 +108,11 @@ impl Worker {
         context.check("ucp_worker_get_efd", status)?;
         worker.register_handler(handle)?;
         worker.address = worker.query_address(handle)?;
-        let mode = ErrorMode::find(context, handle, &worker.address)?;
-        worker.notices_failures = mode == ErrorMode::Peer;
-        worker.inner.get_mut().unwrap_or_else(PoisonError::into_inner).peers = Peers::new(mode);
+        // Without a path, the worker gets no endpoints, and UCX would log an error for this one.
+        if context.check_path().is_ok() {
+            let peers = Peers::new(ErrorMode::find(context, handle, &worker.address)?);
+            worker.inner.get_mut().unwrap_or_else(PoisonError::into_inner).peers = peers;
+        }
         Ok(worker)
     }
 

@@ -4,7 +4,7 @@
 //! after such a report: a round costs one system call, however many sockets there are.
 
 use super::Wakeup;
-use crate::transport::{Transport, TransportError};
+use crate::transport::TransportError;
 use crate::ucx::Ucx;
 use core::mem::MaybeUninit;
 use core::ops::{Deref, DerefMut};

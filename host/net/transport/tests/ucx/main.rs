@@ -3,20 +3,24 @@
 #![cfg(not(loom))]
 
 mod paired;
+mod writer;
 
-use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use zepto_transport::conformance::Pair;
-use zepto_transport::mailbox::lane;
-use zepto_transport::ucx::{UcxAddress, UcxOptions, Way, report};
-use zepto_transport::{LaneSpec, Line, Receiver, Sender, Transport, Ucx};
+use writer::{WRITER_SLOTS, Writer, bytes, hex};
+use zepto_transport::ucx::{Paired, UcxAddress, UcxOptions, Way, report};
+use zepto_transport::{LaneError, LaneSpec, Line, Receiver, Sender, TransportError, Ucx, mailbox};
+
+/// Most machines that run these tests have no RDMA.
+fn options() -> UcxOptions {
+    UcxOptions { allows_tcp: true, ..UcxOptions::default() }
+}
 
 fn ucx() -> Ucx {
-    Ucx::open(&UcxOptions::default()).expect("UCX, for these tests")
+    Ucx::open(&options()).expect("UCX, for these tests")
 }
 
 /// The regions that a worker writes through mapped memory, and by message.
@@ -24,13 +28,25 @@ fn ways(ucx: &Ucx) -> (usize, usize) {
     (ucx.regions(Way::Mapped), ucx.regions(Way::Messages))
 }
 
-/// Two workers of this process.
-fn pair() -> Pair<Ucx> {
-    Pair::new(ucx(), ucx(), || ())
+fn exchange_grants([a, b]: &[Paired; 2]) {
+    for (from, to) in [(a, b), (b, a)] {
+        while let Some(grant) = from.take_grant() {
+            to.give_grant(&grant).expect("a grant");
+        }
+    }
 }
 
-// Over the transports that UCX selects; tests below repeat the suite over specific ones.
-zepto_transport::conformance!(suite, pair);
+/// A lane between two workers of this process, whose ends have their grants.
+fn lane(
+    here: &Ucx,
+    there: &Ucx,
+    spec: LaneSpec,
+) -> Result<(Sender<Paired>, Receiver<Paired>), LaneError> {
+    let ends = [here.clone(), there.clone()].map(Paired::new);
+    let lane = mailbox::lane(&ends[0], &ends[1], spec)?;
+    exchange_grants(&ends);
+    Ok(lane)
+}
 
 /// A command that runs this program again.
 fn this_program(arguments: &[&str], lanes: &str) -> Command {
@@ -61,17 +77,17 @@ fn run_isolated(test: &str, lanes: &str) {
 
 #[test]
 fn ucx_suite_passes_over_shared_memory() {
-    assert_passes(this_program(&["suite::", "paired::"], "shm"));
+    assert_passes(this_program(&["paired::"], "shm"));
 }
 
 #[test]
 fn ucx_suite_passes_over_tcp() {
-    assert_passes(this_program(&["suite::", "paired::"], "tcp"));
+    assert_passes(this_program(&["paired::"], "tcp"));
 }
 
 #[test]
 fn ucx_suite_passes_over_both() {
-    assert_passes(this_program(&["suite::", "paired::"], "tcp,shm"));
+    assert_passes(this_program(&["paired::"], "tcp,shm"));
 }
 
 #[test]
@@ -150,6 +166,12 @@ fn ucx_refuses_unusable_libraries() {
 #[test]
 fn ucx_reports_unknown_transport() {
     run_isolated("unknown_transport", "nothing_like_it");
+}
+
+#[test]
+fn ucx_before_1_24_uses_its_tcp_only_if_told_to() {
+    run_isolated("tcp_is_avoided", "^ib");
+    run_isolated("tcp_is_used", "tcp,shm");
 }
 
 /// Exit code of a process that ended as intended.
@@ -256,9 +278,11 @@ mod isolated {
         let (tx, rx) = open();
         drop(rx);
         until("the sender notices the drop", || progress() < usize::MAX && tx.is_left());
-        // The same if the sender is dropped before the receiver's reply arrives.
-        let (offer, address) = Sender::offer(&here, spec(64)).expect("an offer");
-        let (rx, _credit) = Receiver::accept(&there, address, spec(64)).expect("a receiver");
+        // The same if the sender is dropped before it has used the receiver's grant.
+        let ends = [here.clone(), there.clone()].map(Paired::new);
+        let (offer, address) = Sender::offer(&ends[0], spec(64)).expect("an offer");
+        let (rx, _credit) = Receiver::accept(&ends[1], address, spec(64)).expect("a receiver");
+        exchange_grants(&ends);
         drop(offer);
         until("the receiver notices the drop", || progress() < usize::MAX && rx.is_left());
     }
@@ -271,10 +295,13 @@ mod isolated {
         let connect_shm = |_| {
             let there = ucx();
             let progress = || here.progress() + there.progress();
-            let (offer, address) = Sender::offer(&here, spec(64)).expect("an offer");
-            let (mut rx, credit) = Receiver::accept(&there, address, spec(64)).expect("a receiver");
+            let ends = [here.clone(), there.clone()].map(Paired::new);
+            let (offer, address) = Sender::offer(&ends[0], spec(64)).expect("an offer");
+            let (mut rx, credit) =
+                Receiver::accept(&ends[1], address, spec(64)).expect("a receiver");
             (0..20_000).for_each(|_| _ = progress());
-            let mut tx = offer.complete(&here, credit).expect("a sender");
+            let mut tx = offer.complete(&ends[0], credit).expect("a sender");
+            exchange_grants(&ends);
             until("both ends are open", || {
                 progress();
                 let sender = tx.open();
@@ -332,7 +359,7 @@ mod isolated {
     #[ignore = "needs its own process"]
     fn writer_is_stopped() {
         let close_timeout = Duration::from_secs(1);
-        let options = UcxOptions { close_timeout, ..UcxOptions::default() };
+        let options = UcxOptions { close_timeout, ..options() };
         let here = Ucx::open(&options).expect("UCX, for these tests");
         let mut writer = Writer::start();
         let mut rx = writer.accept(&here);
@@ -368,12 +395,15 @@ mod isolated {
     #[ignore = "started by another test"]
     fn writer() {
         let there = ucx();
-        let (offer, address) = Sender::offer(&there, spec(WRITER_SLOTS)).expect("an offer");
+        let end = Paired::new(there.clone());
+        let (offer, address) = Sender::offer(&end, spec(WRITER_SLOTS)).expect("an offer");
         println!("address {}", hex(&address.0));
         let mut line = String::new();
         std::io::stdin().read_line(&mut line).expect("an answer");
-        let credit = UcxAddress(bytes(line.trim()));
-        let mut tx = offer.complete(&there, credit).expect("a sender");
+        let (credit, grant) = line.trim().split_once(' ').expect("an address and a grant");
+        let mut tx = offer.complete(&end, UcxAddress(bytes(credit))).expect("a sender");
+        end.give_grant(&bytes(grant)).expect("a grant");
+        println!("grant {}", hex(&end.take_grant().expect("a grant")));
         loop {
             there.progress();
             while tx.push(&pattern(tx.head())).is_ok() {}
@@ -388,7 +418,7 @@ mod isolated {
     fn exits_during_calls() {
         /// Opens a lane between two new workers, uses it, and drops it.
         fn round() -> Result<(), Box<dyn std::error::Error>> {
-            let options = UcxOptions::default();
+            let options = options();
             let here = Ucx::open(&options)?;
             let there = Ucx::open(&options)?;
             let (mut tx, mut rx) = lane(&here, &there, spec(64))?;
@@ -494,6 +524,39 @@ mod isolated {
 
     #[test]
     #[ignore = "needs its own process"]
+    fn tcp_is_avoided() {
+        let [here, there] = [(); 2].map(|()| Ucx::open(&UcxOptions::default()).expect("UCX"));
+        let report = report().expect("it is open");
+        let minor = report.version.split('.').nth(1).and_then(|it| it.parse::<u32>().ok());
+        let may_abort = minor.expect("a version") < 24;
+        assert_eq!(report.avoids_tcp, may_abort, "{report:?}");
+        let opened = lane(&here, &there, spec(64));
+        assert_eq!(matches!(opened, Err(LaneError::Transport(TransportError::NoRdma))), may_abort);
+        assert_eq!(is_listening(), !may_abort);
+    }
+
+    #[test]
+    #[ignore = "needs its own process"]
+    fn tcp_is_used() {
+        let [here, there] = [(); 2].map(|()| Ucx::open(&UcxOptions::default()).expect("UCX"));
+        carry(&here, &there);
+        assert!(here.lanes().contains(&"tcp".to_owned()) && is_listening());
+    }
+
+    /// Whether this process has a socket that accepts TCP connections.
+    fn is_listening() -> bool {
+        const LISTEN: &str = "0A";
+        let table = std::fs::read_to_string("/proc/self/net/tcp").expect("the system's sockets");
+        let rows = table.lines().map(|line| Vec::from_iter(line.split_whitespace()));
+        let listeners = rows.filter(|row| row[3] == LISTEN);
+        let listeners =
+            Vec::from_iter(listeners.map(|row| PathBuf::from(format!("socket:[{}]", row[9]))));
+        let own = std::fs::read_dir("/proc/self/fd").expect("the descriptors").flatten();
+        own.filter_map(|entry| entry.path().read_link().ok()).any(|it| listeners.contains(&it))
+    }
+
+    #[test]
+    #[ignore = "needs its own process"]
     fn unknown_transport() {
         let error = Ucx::open(&UcxOptions::default()).expect_err("an error").to_string();
         assert!(error.contains("UCX_TLS") && !error.contains('\n'), "{error}");
@@ -524,7 +587,7 @@ fn until(what: &str, mut is_done: impl FnMut() -> bool) {
     panic!("timed out before {what}");
 }
 
-fn check(rx: &mut Receiver<Ucx>, count: u64) {
+fn check(rx: &mut Receiver<Paired>, count: u64) {
     for index in rx.consumed()..rx.consumed() + count {
         assert_eq!(rx.slot(index), pattern(index), "slot {index}");
     }
@@ -534,99 +597,11 @@ fn check(rx: &mut Receiver<Ucx>, count: u64) {
 }
 
 /// Consumes and checks at least `count` slots.
-fn take(here: &Ucx, rx: &mut Receiver<Ucx>, count: u64) {
+fn take(here: &Ucx, rx: &mut Receiver<Paired>, count: u64) {
     until("slots arrive", || {
         here.progress();
         let available = rx.poll().expect("a valid tail");
         check(rx, available);
         rx.consumed() >= count
     });
-}
-
-/// Slots of the lane of a [`Writer`].
-const WRITER_SLOTS: u32 = 1 << 14;
-
-/// A process that sends slots until it is killed.
-struct Writer {
-    child: Child,
-    stdin: ChildStdin,
-    stdout: BufReader<ChildStdout>,
-}
-
-impl Writer {
-    fn start() -> Self {
-        let this = std::env::current_exe().expect("this program");
-        let mut command = Command::new(this);
-        command.args(["--ignored", "--exact", "isolated::writer", "--nocapture"]);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-        let mut child = command.spawn().expect("a second process");
-        let stdin = child.stdin.take().expect("a pipe");
-        let stdout = BufReader::new(child.stdout.take().expect("a pipe"));
-        Self { child, stdin, stdout }
-    }
-
-    /// Accepts the lane of this writer.
-    fn accept(&mut self, here: &Ucx) -> Receiver<Ucx> {
-        let mut line = String::new();
-        while !line.contains("address ") {
-            line.clear();
-            assert!(self.stdout.read_line(&mut line).expect("a line") > 0, "the writer ended");
-        }
-        let (_, address) = line.split_once("address ").expect("an address");
-        let address = UcxAddress(bytes(address.trim()));
-        let accepted = Receiver::accept(here, address, spec(WRITER_SLOTS));
-        let (rx, credit) = accepted.expect("a receiver");
-        writeln!(self.stdin, "{}", hex(&credit.0)).expect("the writer reads its input");
-        rx
-    }
-
-    /// Stops the process, so that it takes no more messages.
-    fn stop(&self) {
-        let child = self.child.id().cast_signed();
-        let mut status = 0;
-        // SAFETY: a system call for a child that was not waited for.
-        assert_eq!(unsafe { libc::kill(child, libc::SIGSTOP) }, 0);
-        // SAFETY: as above; the status is writable.
-        assert_eq!(unsafe { libc::waitpid(child, &raw mut status, libc::WUNTRACED) }, child);
-        assert!(libc::WIFSTOPPED(status), "the writer ended");
-    }
-
-    fn kill(mut self) {
-        self.child.kill().expect("it runs");
-        self.child.wait().expect("it has ended");
-    }
-}
-
-impl Drop for Writer {
-    fn drop(&mut self) {
-        // The process still runs only if a test has failed.
-        self.child.kill().ok();
-        self.child.wait().ok();
-        remove_segments_of(self.child.id());
-    }
-}
-
-/// A process that is killed between creating a segment and attaching it leaves the segment behind.
-fn remove_segments_of(process: u32) {
-    let segments = std::fs::read_to_string("/proc/sysvipc/shm").expect("the system's segments");
-    for line in segments.lines().skip(1) {
-        let fields: Vec<u64> = line.split_whitespace().filter_map(|it| it.parse().ok()).collect();
-        // Key, number, permissions, bytes, creator, last user, attachments.
-        let [_, number, _, _, creator, _, attachments, ..] = fields[..] else { continue };
-        if creator == u64::from(process) && attachments == 0 {
-            let none = std::ptr::null_mut();
-            // SAFETY: a system call for a segment without attachments, whose process is gone.
-            let removed = unsafe { libc::shmctl(number as libc::c_int, libc::IPC_RMID, none) };
-            assert_eq!(removed, 0, "segment {number}");
-        }
-    }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn bytes(hex: &str) -> Vec<u8> {
-    let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal");
-    (0..hex.len()).step_by(2).map(byte).collect()
 }

@@ -1,7 +1,7 @@
 //! Lanes whose grants travel beside UCX. On a machine with RDMA, `ZEPTO_UCX_WAY=puts` makes these
 //! tests insist on puts.
 
-use super::{pattern, spec, ucx, until};
+use super::{exchange_grants, pattern, spec, ucx, until};
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 use std::alloc::System;
 use std::sync::Arc;
@@ -14,14 +14,6 @@ use zepto_transport::{Region, Remote, Transport, Ucx};
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
-
-fn exchange_grants([a, b]: &[Paired; 2]) {
-    for (from, to) in [(a, b), (b, a)] {
-        while let Some(grant) = from.take_grant() {
-            to.give_grant(&grant).expect("a grant");
-        }
-    }
-}
 
 zepto_transport::conformance!(suite, || {
     // With a lane, the workers are connected before the suite counts its steps.

@@ -129,13 +129,10 @@ pub(crate) async fn answer(joined: &Joined, fetch: Fetch) -> Response {
 
 async fn page_for(joined: &Joined, fetch: Fetch) -> Result<Response, NoPage> {
     let port = port_of(&joined.shards, fetch.partition);
-    let mut draft =
+    let draft =
         port.ask(|reply| ShardCommand::Draft(fetch, reply)).await.or(Err(NoPage::Later))??;
     if draft.is_optional && joined.shards.iter().any(ShardPort::is_behind) {
         tokio::time::sleep(YIELD_FOR).await;
-    }
-    if !joined.log.state().version().passes_holes() {
-        draft.holes.clear();
     }
     let holes = draft.holes.clone();
     let page = checked(port.copier().run(|| draft.encode()).await, fetch).await?;

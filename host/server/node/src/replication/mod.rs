@@ -12,7 +12,7 @@ use crate::context::{Joined, Local};
 use crate::log::{Log, wait};
 use crate::shards::{ShardPort, by_shard};
 use crate::tasks::Tasks;
-use crate::transport::OutgoingLanes;
+use crate::transport;
 use core::time::Duration;
 use futures_util::future::{join, select_all};
 use prometheus_client::metrics::histogram::Histogram;
@@ -31,12 +31,12 @@ use zepto_cluster::view::Destination;
 use zepto_control::{Command as LogCommand, ControlLog, Outcome, Reason};
 use zepto_core::env::Env;
 use zepto_core::limits::LANE_SLOTS;
-use zepto_core::limits::{OLD_REMEMBERED_PRODUCERS_MAX, REMEMBERED_PRODUCERS_MAX};
 use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId, PartitionId};
+use zepto_protocol::lane::ucx::Dialer;
 use zepto_protocol::message::{LanePurpose, LaneRequest};
 use zepto_rpc::Peers;
-use zepto_shard::{AgentCommand, ShardCommand, ShardRequests};
+use zepto_shard::{ShardCommand, ShardRequests};
 
 /// Time for the log to decide a proposal.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(2);
@@ -46,27 +46,6 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 const DROP_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// Pause before the same lane is opened again.
 const OPEN_AGAIN_AFTER: Duration = Duration::from_millis(200);
-
-/// Whether a cluster version has a feature, and the command that lets a shard use it.
-#[derive(Clone, Copy)]
-struct Feature {
-    is_known: fn(Version) -> bool,
-    command: fn() -> AgentCommand,
-}
-
-const FEATURES: [Feature; 5] = [
-    Feature { is_known: Version::keeps_returns, command: || ShardCommand::AskForRoom },
-    Feature { is_known: Version::has_chunks, command: || ShardCommand::FillWithPages },
-    Feature { is_known: Version::has_lean_lanes, command: || ShardCommand::SyncApart },
-    Feature {
-        is_known: Version::remembers_more_producers,
-        command: || ShardCommand::RememberProducers(OLD_REMEMBERED_PRODUCERS_MAX),
-    },
-    Feature {
-        is_known: Version::remembers_most_producers,
-        command: || ShardCommand::RememberProducers(REMEMBERED_PRODUCERS_MAX),
-    },
-];
 
 /// The replication task.
 pub struct Replication {
@@ -79,7 +58,7 @@ pub struct Replication {
     /// This node's shards.
     shards: Vec<ShardPort>,
     /// For each shard, what opens its lanes to replicas.
-    lanes: Vec<OutgoingLanes>,
+    dialers: Vec<Arc<Dialer>>,
     /// Connections to other nodes.
     peers: Peers,
     /// Clocks.
@@ -157,11 +136,19 @@ impl Replication {
         tasks: &mut Tasks,
     ) {
         let Joined { node: me, log, shards, .. } = joined.clone();
-        let lanes = shards.iter().map(|port| OutgoingLanes::new(local, port)).collect();
+        let dialers = shards.iter().map(|port| transport::dialer(local, port)).collect();
         let incarnation = local.incarnation;
         let env = Arc::clone(&local.env);
-        let task =
-            Self { me, incarnation, log, shards, lanes, peers: local.peers.clone(), env, switches };
+        let task = Self {
+            me,
+            incarnation,
+            log,
+            shards,
+            dialers,
+            peers: local.peers.clone(),
+            env,
+            switches,
+        };
         tasks.spawn(async move {
             join(task.keep_lanes(), task.control()).await;
         });
@@ -190,13 +177,9 @@ impl Replication {
         let mut comparisons = Comparisons::default();
         let mut comparing = JoinSet::new();
         let mut limit = 0;
-        let mut pending = FEATURES.to_vec();
         loop {
             let index = state.index();
             let requests = needs.newest();
-            pending.retain(|Feature { is_known, command }| {
-                !(is_known(state.version()) && self.shards.iter().all(|port| port.send(command())))
-            });
             self.set_limit(&mut limit);
             while let Some(compared) = comparing.try_join_next() {
                 note(&mut comparisons, compared);
@@ -238,11 +221,11 @@ impl Replication {
                     slots: LANE_SLOTS as u32,
                     purpose: LanePurpose::Replica { owner: self.me, incarnation: self.incarnation },
                 };
-                let outgoing = self.lanes[shard].clone();
+                let dialer = Arc::clone(&self.dialers[shard]);
                 let at = member.into();
                 let port = self.shards[shard].clone();
                 lanes.spawn(async move {
-                    match outgoing.open(&at, request).await {
+                    match dialer.open_lane(&at, request).await {
                         Ok(opened) => drop(port.send(ShardCommand::SendLane(opened))),
                         Err(error) => {
                             tracing::debug!(node = %to.node, %error, "no lane to a replica");
@@ -299,8 +282,7 @@ impl Replication {
         let jobs = state.jobs();
         let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms };
         let compared = comparisons.equal();
-        let version = state.version();
-        let look = Look { found: &found, guide, compared, version };
+        let look = Look { found: &found, guide, compared, version: Version::NEWEST };
         let mut effect = controller.step(Event::Look(&look), self.env.now(), view.placement());
         let mut step = |event: Event<'_>| {
             let view = self.log.state().view();

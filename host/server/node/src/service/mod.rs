@@ -39,7 +39,7 @@ use crate::transport::{IncomingLanes, LaneKind, Opener};
 use core::time::Duration;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
-use tokio::sync::{Notify, SetOnce};
+use tokio::sync::SetOnce;
 use tokio::time::{Instant, sleep};
 use zepto_cluster::topology::writers::WriterStep;
 use zepto_control::ControlLog;
@@ -52,8 +52,8 @@ use zepto_protocol::message::{
 use zepto_rpc::Rejection;
 use zepto_rpc::secure::Key;
 use zepto_rpc::{
-    Admission, Handler, HandlerError, Hello, HelloRefusal, Identity, KeyId, LaneSink, OfferedLane,
-    PeerInfo, Welcome,
+    Admission, Handler, HandlerError, Hello, HelloRefusal, Identity, KeyId, OfferedLane, PeerInfo,
+    Welcome,
 };
 
 /// Time for a sync to end after its node has left the cluster.
@@ -336,8 +336,8 @@ impl Service {
                 let (restriction, step) = *step;
                 return self.parts()?.queries.page(restriction, step, deadline).await;
             }
-            Request::OfferLane(offer) => {
-                self.parts()?.lanes.accept_offer(offer, call.opener()).await?
+            Request::OfferLane(_) => {
+                return Err(refused(Refusal::Malformed, "a lane over UCX needs a side channel"));
             }
             Request::NoteSecondCluster(second) => {
                 if second.second != joined()?.cluster || second.node != local.name {
@@ -497,16 +497,5 @@ impl Handler for Service {
             LaneKind::Subscriber(nonce) => lanes.take_subscriber(nonce, lane, &opener),
             LaneKind::Ticks(request) => lanes.take(&request, lane, &opener),
         }
-    }
-
-    fn open_shared_lane(
-        &self,
-        peer: &PeerInfo,
-        open: &[u8],
-        credit: Arc<Notify>,
-    ) -> Result<Box<dyn LaneSink>, Rejection> {
-        let request: message::LaneRequest = message::decode(open).map_err(malformed)?;
-        let opener = self.opener(peer, &LaneKind::Ticks(request.clone()))?;
-        self.parts()?.lanes.open_shared(&request, credit, &opener)
     }
 }

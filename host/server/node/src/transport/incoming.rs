@@ -2,7 +2,7 @@
 
 use super::listener::ExpectedLanes;
 use super::subscribers::{ExpectedSubscribers, give_subscriber};
-use super::{Opener, check_owner, compat, give_lane};
+use super::{Opener, check_owner, give_lane};
 use crate::access::{Caller, Use};
 use crate::context::{Joined, Local};
 use crate::log::Log;
@@ -11,7 +11,6 @@ use crate::shards::ShardPort;
 use crate::start_error::StartError;
 use crate::tasks::Tasks;
 use std::sync::Arc;
-use tokio::sync::Notify;
 use zepto_control::ControlLog;
 use zepto_core::limits::{LANE_SLOTS, LANES_PER_SHARD_MAX};
 use zepto_core::{Incarnation, NodeId, Refusal};
@@ -19,14 +18,13 @@ use zepto_protocol::lane::ucx::{
     Failure, LaneList, Listed, Role, Wanted, open_receiver, open_sender,
 };
 use zepto_protocol::lane::{
-    DIRECT_QUERIES, TakeLane, accept_lane, accept_shared_lane, accept_subscriber_lane,
-    subscriber_nonce,
+    DIRECT_QUERIES, TakeLane, accept_lane, accept_subscriber_lane, subscriber_nonce,
 };
 use zepto_protocol::message::{
-    self, LaneOffer, LanePurpose, LaneRequest, MessageError, Response, SubscribeRequest,
+    self, LanePurpose, LaneRequest, MessageError, Response, SubscribeRequest,
 };
 use zepto_rpc::Rejection;
-use zepto_rpc::{HandlerError, LaneSink, OfferedLane};
+use zepto_rpc::{HandlerError, OfferedLane};
 use zepto_transport::Ucx;
 
 const TOO_MANY: &str = "too many lanes are being opened";
@@ -102,25 +100,6 @@ impl IncomingLanes {
         Ok(Response::OpenLane { socket, nonce })
     }
 
-    /// Accepts a lane that an owner offers, on a thread that may block: the transport may connect.
-    pub async fn accept_offer(
-        &self,
-        offer: LaneOffer,
-        opener: Opener,
-    ) -> Result<Response, HandlerError> {
-        let port = self.port(&offer.lane, opener.caller.as_ref())?.clone();
-        check_owner(&offer.lane, self.log.state().view().placement())?;
-        let listed = self.list.add(self.role(&offer.lane));
-        match tokio::task::spawn_blocking(move || {
-            compat::accept_offer(&port, offer, &opener, listed)
-        })
-        .await
-        {
-            Ok(address) => Ok(Response::OfferLane { address: address? }),
-            Err(error) => Err(HandlerError::Unknown(error.to_string())),
-        }
-    }
-
     /// Gives a shard a lane with its connection, or refuses it.
     pub fn take(&self, request: &LaneRequest, offered: OfferedLane, opener: &Opener) {
         match self.port(request, opener.caller.as_ref()) {
@@ -159,23 +138,6 @@ impl IncomingLanes {
                 );
             }
         }))
-    }
-
-    /// Gives a shard a lane on a connection for requests, and returns what the connection fills.
-    pub fn open_shared(
-        &self,
-        request: &LaneRequest,
-        credit: Arc<Notify>,
-        opener: &Opener,
-    ) -> Result<Box<dyn LaneSink>, Rejection> {
-        let port = self.port(request, opener.caller.as_ref())?;
-        let (sink, receiver) =
-            accept_shared_lane(request.slots, Arc::clone(port.poller()), credit)?;
-        let receiver = receiver.supervised_by(self.over_tcp(self.role(request)));
-        if !give_lane(port, request, opener, receiver.into_transport()) {
-            return Err(Rejection::new(Refusal::Overloaded, TOO_MANY));
-        }
-        Ok(sink)
     }
 
     /// Opens a lane to a subscriber, or expects it.

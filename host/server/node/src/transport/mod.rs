@@ -3,7 +3,6 @@
 //! Nodes with shared memory connect to each other like producers do (see [`listener`]). For UCX,
 //! see [`zepto_protocol::lane::ucx`]. Where neither works, a lane goes over RPC.
 
-mod compat;
 mod incoming;
 mod listener;
 mod opener;
@@ -24,12 +23,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use zepto_cluster::topology::{Member, MemberState, Placement};
 use zepto_core::Refusal;
-use zepto_protocol::AskError;
-use zepto_protocol::lane::ucx::{Dialer, NodeAddress};
+use zepto_protocol::lane::ucx::Dialer;
 use zepto_protocol::message::{LanePurpose, LaneRequest};
 use zepto_rpc::Rejection;
 use zepto_shard::{IngestLaneTerms, ReceiveLaneTerms, ShardCommand};
-use zepto_transport::mailbox::{LaneReceiver, Opened};
+use zepto_transport::mailbox::LaneReceiver;
 use zepto_transport::ucx::UcxOptions;
 use zepto_transport::{AnyTransport, Shm, Ucx};
 
@@ -62,39 +60,15 @@ pub fn name(transports: &[AnyTransport]) -> &'static str {
     transports.first().map_or("", AnyTransport::name)
 }
 
-/// Opens the lanes of one shard to its replicas.
-#[derive(Clone)]
-pub(crate) struct OutgoingLanes {
-    local: Arc<Local>,
-    dialer: Arc<Dialer>,
-    ucx: Option<Ucx>,
-}
-
-impl OutgoingLanes {
-    pub fn new(local: &Arc<Local>, port: &ShardPort) -> Self {
-        let ucx = port.poller().ucx().cloned();
-        // A lane over UCX always falls back to TCP, never to shared memory.
-        let (host, options) = match ucx {
-            Some(_) => (Vec::new(), UcxOptions::in_use()),
-            None => (local.host.clone(), None),
-        };
-        let poller = Arc::clone(port.poller());
-        let dialer = Dialer::new(local.peers.clone(), host, poller, options, local.lanes.clone());
-        Self { local: Arc::clone(local), dialer, ucx }
-    }
-
-    pub async fn open(
-        &self,
-        at: &NodeAddress,
-        lane: LaneRequest,
-    ) -> Result<Opened<AnyTransport>, AskError> {
-        match (self.dialer.open_lane(at, lane.clone()).await, &self.ucx) {
-            (Err(AskError::Unsupported(_)), Some(ucx)) => {
-                compat::open_lane(ucx, &self.local, at, lane).await
-            }
-            (opened, _) => opened,
-        }
-    }
+/// What opens the lanes of one shard to its replicas.
+pub(crate) fn dialer(local: &Local, port: &ShardPort) -> Arc<Dialer> {
+    // A lane over UCX always falls back to TCP, never to shared memory.
+    let (host, options) = match port.poller().ucx() {
+        Some(_) => (Vec::new(), UcxOptions::in_use()),
+        None => (local.host.clone(), None),
+    };
+    let poller = Arc::clone(port.poller());
+    Dialer::new(local.peers.clone(), host, poller, options, local.lanes.clone())
 }
 
 /// Hands an incoming lane to a shard; returns whether the shard took it. If not, the peer sees the

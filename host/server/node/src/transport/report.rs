@@ -85,8 +85,10 @@ pub(crate) fn lines(transports: &[AnyTransport]) -> Vec<Line> {
     let or_none =
         |list: Vec<String>| if list.is_empty() { "none".to_owned() } else { list.join(", ") };
     let rdma = if process.rdma_devices.is_empty() { Line::NoRdma } else { Line::Process };
+    let tcp =
+        if process.avoids_tcp { ", without its own TCP (UCX_TLS=tcp,shm: with it)" } else { "" };
     vec![
-        Line::Process(format!("UCX {}", process.version)),
+        Line::Process(format!("UCX {}{tcp}", process.version)),
         Line::Peers(format!("endpoints by transport: {}", or_none(endpoints))),
         Line::Peers(format!(
             "ends of lanes: {mapped} by mapped memory, {carried} by message, {put} by puts"

@@ -388,7 +388,7 @@ impl<T: Transport> Shard<T> {
                 Err(NoPage::End)
             }
             Purpose::Fill { node, .. } => {
-                let draft = self.send_lanes.draft(&mut self.ledger, node, fetch)?;
+                let draft = self.send_lanes.draft(&mut self.ledger, node, fetch, size)?;
                 Ok(Draft { holes: self.heritable_holes(fetch.partition), ..draft })
             }
         }

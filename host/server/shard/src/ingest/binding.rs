@@ -41,7 +41,7 @@ impl<X: Transport> IngestLane<X> {
             Ok(Control::BindProducer { index, producer }) if index < PRODUCERS_PER_LANE_MAX => {
                 return Ok(self.bind(index as usize, producer, ledger, now));
             }
-            Ok(Control::CloseProducer { index, .. }) => {
+            Ok(Control::CloseProducer { index }) => {
                 if let Some(bound) = self.bound.get_mut(index as usize).and_then(Option::take) {
                     ledger.producers_mut().close(bound.index, now);
                 }

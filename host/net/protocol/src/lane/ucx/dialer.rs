@@ -23,7 +23,7 @@ use zepto_transport::waiting::Poller;
 use zepto_transport::{AnyTransport, Ucx, UcxError};
 
 /// The log line of a lane that takes a detour.
-pub const FALLS_BACK: &str = "UCX cannot carry this lane; it goes over RPC";
+const FALLS_BACK: &str = "UCX cannot carry this lane; it goes over RPC";
 /// The first and the longest pause before a probe.
 const PROBE_AFTER: Duration = Duration::from_secs(2);
 const PROBE_AFTER_MAX: Duration = Duration::from_secs(16);
@@ -100,8 +100,7 @@ impl Dialer {
     /// Opens a lane to a shard.
     ///
     /// # Errors
-    /// The node cannot be reached, or refuses the lane. [`AskError::Unsupported`] if UCX is wanted
-    /// to a replica that runs an earlier release.
+    /// The node cannot be reached, or refuses the lane.
     pub async fn open_lane(
         self: &Arc<Self>,
         at: &NodeAddress,
@@ -189,7 +188,7 @@ impl Dialer {
         let lost = |error: tokio::task::JoinError| AskError::Unknown(error.to_string());
         let this = Arc::clone(self);
         let tried = match tokio::task::spawn_blocking(move || this.worker()).await.map_err(lost)? {
-            Ok(ucx) => match self.connect(at, lane, &wanted).await? {
+            Ok(ucx) => match self.connect(at, &wanted).await? {
                 // The handshake is spawned so that it cannot be cancelled halfway: the peer might
                 // then put with a revoked key.
                 Ok(side) => tokio::spawn(open(ucx, side, lane.slots)).await.map_err(lost)?,
@@ -226,17 +225,9 @@ impl Dialer {
     async fn connect(
         &self,
         at: &NodeAddress,
-        lane: &LaneRequest,
         wanted: &Wanted,
     ) -> Result<Result<SideChannel, Failure>, AskError> {
         match self.peers.open_side_channel(&at.address, &wanted.encode(), OPEN_WITHIN).await {
-            Err(CallError::Refused { reason: Refusal::Malformed, .. }) => {
-                let why = "the node runs an earlier release".into();
-                match lane.purpose {
-                    LanePurpose::Replica { .. } => Err(AskError::Unsupported(why)),
-                    _ => Ok(Err(Failure::Lasting(why))),
-                }
-            }
             Err(CallError::Refused { reason: Refusal::LimitReached, text }) => {
                 Ok(Err(Failure::Lasting(text)))
             }

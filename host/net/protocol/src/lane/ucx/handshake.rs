@@ -33,9 +33,9 @@ pub enum Failure {
 
 impl From<LaneError> for Failure {
     fn from(error: LaneError) -> Self {
-        use TransportError::{NoAddress, Unreachable};
+        use TransportError::{NoAddress, NoRdma, Unreachable};
         match error {
-            LaneError::Transport(error) if !matches!(error, NoAddress | Unreachable) => {
+            LaneError::Transport(error) if !matches!(error, NoAddress | NoRdma | Unreachable) => {
                 Self::Path(error.to_string())
             }
             error => Self::Lasting(error.to_string()),

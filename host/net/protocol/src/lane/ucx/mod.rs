@@ -12,7 +12,7 @@ mod handshake;
 mod list;
 mod supervisor;
 
-pub use dialer::{Dialer, FALLS_BACK, NodeAddress};
+pub use dialer::{Dialer, NodeAddress};
 pub use handshake::{Failure, Open, open_receiver, open_sender};
 pub use list::{LaneList, Listed, Role};
 
@@ -20,7 +20,7 @@ use crate::message::{self, LaneRequest};
 use serde::{Deserialize, Serialize};
 use zepto_rpc::{OfferedLane, SideChannel};
 
-/// What the request for a side channel begins with. Earlier releases refuse it as malformed.
+/// What the request for a side channel begins with.
 const MARK: &[u8] = b"ucx";
 
 /// The lane for which a side channel is opened.
@@ -45,7 +45,7 @@ impl Wanted {
     }
 }
 
-/// What a side channel carries. Variants are only added at the end.
+/// What a side channel carries.
 #[derive(Serialize, Deserialize)]
 enum Note {
     /// The address of the sender's slots.
@@ -80,30 +80,5 @@ impl Notes {
             Ok(Note::Failed(failure)) => Err(failure),
             decoded => decoded.map_err(|error| Failure::Lasting(error.to_string())),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn notes_keep_their_released_bytes() {
-        let failed = |failure: fn(String) -> Failure| Note::Failed(failure("a".into()));
-        let all: [(Note, &[u8]); 9] = [
-            (Note::Offer { nonce: 9, slots: vec![7] }, &[0, 9, 1, 7]),
-            (Note::Accept { credit: vec![7] }, &[1, 1, 7]),
-            (Note::Grant(vec![7]), &[2, 1, 7]),
-            (Note::Arrived(true), &[3, 1]),
-            (failed(Failure::Path), &[4, 0, 1, b'a']),
-            (failed(Failure::Lasting), &[4, 1, 1, b'a']),
-            (failed(Failure::Gone), &[4, 2, 1, b'a']),
-            (Note::Ping, &[5]),
-            (Note::Pong, &[6]),
-        ];
-        for (note, bytes) in all {
-            assert_eq!(message::encode(&note)[1..], *bytes);
-        }
-        assert_eq!(Wanted::Subscriber(9).encode(), b"ucx\x04\x02\x09");
     }
 }

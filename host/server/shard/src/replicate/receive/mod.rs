@@ -4,8 +4,7 @@
 //! the epoch at every bind and again with every tick, so a new view takes effect at once. One
 //! cumulative position acknowledges everything below it; refused slots are listed before the
 //! position passes them. With a journal, the acknowledgement waits until the slots are written, and
-//! a second position says how far they are synced. For an owner of an earlier release, the
-//! acknowledgement itself waits for the sync.
+//! a second position says how far they are synced.
 
 mod records;
 
@@ -47,8 +46,6 @@ struct Unwritten {
     /// The index after the last of these slots.
     end: u64,
     block: u64,
-    /// Whether the block has to be synced.
-    is_synced: bool,
 }
 
 /// A sync that the owner has asked for, and whose end the lane reports in its second position.
@@ -63,8 +60,6 @@ struct PendingSync {
 #[derive(Default)]
 struct Asked {
     /// A sync that is reported in the second position, and delays no acknowledgement.
-    sync_apart: bool,
-    /// A sync that the acknowledgement waits for.
     sync: bool,
     /// The owner may be waiting to answer a reader.
     confirmation: bool,
@@ -83,12 +78,9 @@ pub(crate) struct ReceiveLane<X: Transport> {
     producers: Vec<u32>,
     rows: Option<AnnouncedRows>,
     lap: u32,
-    /// Whether the owner asks for room, and so stops sending when this shard is full. Ticks already
-    /// in flight are then accepted beyond the memory limit.
-    asks_for_room: bool,
     /// The block of the journal that the owner has last asked about (see
     /// [`crate::replicate::send::saved`]).
-    syncing: Option<u64>,
+    syncing: u64,
     asked: Asked,
     unwritten: VecDeque<Unwritten>,
     /// The syncs that are not reported yet, the oldest first.
@@ -114,8 +106,7 @@ impl<X: Transport> ReceiveLane<X> {
             producers: Vec::new(),
             rows: None,
             lap: 0,
-            asks_for_room: false,
-            syncing: None,
+            syncing: 0,
             asked: Asked::default(),
             unwritten: VecDeque::new(),
             unsynced: VecDeque::new(),
@@ -173,14 +164,12 @@ impl<X: Transport> ReceiveLane<X> {
         ledger: &mut Ledger,
         now: Nanos,
     ) -> Result<usize, LaneEnd> {
-        self.allow_overdraft(ledger);
+        // The owner asks for room, and stops sending when this shard is full. Ticks that are on
+        // their way by then are accepted beyond the memory limit.
+        ledger.set_overdraft(!Defect::FullReplicaRefuses.planted());
         let taken = self.take_batch(buffer, ledger, now);
         ledger.set_overdraft(false);
         taken
-    }
-
-    fn allow_overdraft(&self, ledger: &mut Ledger) {
-        ledger.set_overdraft(self.asks_for_room && !Defect::FullReplicaRefuses.planted());
     }
 
     fn take_batch(
@@ -286,17 +275,16 @@ impl<X: Transport> ReceiveLane<X> {
             self.lane.settle(end);
             return self.lane.publish();
         };
-        if asked.sync_apart {
+        if asked.sync {
             let block = journal.want_sync();
             self.unsynced.pop_back_if(|last| last.block == block);
             self.unsynced.push_back(PendingSync { slot_end: end, block });
         }
-        let (block, is_synced) =
-            if asked.sync { (journal.want_sync(), true) } else { (journal.last(), false) };
+        let block = journal.last();
         // Merge entries for the same journal block, so that the queue grows per block, not per
         // batch.
-        self.unwritten.pop_back_if(|last| (last.block, last.is_synced) == (block, is_synced));
-        self.unwritten.push_back(Unwritten { end, block, is_synced });
+        self.unwritten.pop_back_if(|last| last.block == block);
+        self.unwritten.push_back(Unwritten { end, block });
         if !self.settle(ledger) {
             self.lane.publish();
             if asked.confirmation {
@@ -309,9 +297,7 @@ impl<X: Transport> ReceiveLane<X> {
     /// Acknowledges the slots that the journal has; returns whether there were any.
     pub fn settle(&mut self, ledger: &Ledger) -> bool {
         let Some(journal) = ledger.journal() else { return false };
-        let is_done = |first: &mut Unwritten| {
-            first.block <= if first.is_synced { journal.synced() } else { journal.written() }
-        };
+        let is_done = |first: &mut Unwritten| first.block <= journal.written();
         let done = core::iter::from_fn(|| self.unwritten.pop_front_if(is_done)).last();
         done.iter().for_each(|done| self.lane.settle(done.end));
         let is_synced = |first: &mut PendingSync| first.block <= journal.synced();

@@ -11,7 +11,6 @@ use zepto_core::limits::REMEMBERED_PRODUCERS_MAX;
 use zepto_core::slot::{self, BeginFill, Control, Slot};
 use zepto_core::time::Nanos;
 use zepto_core::{Epoch, PartitionId, ProducerId, Refusal, fence};
-use zepto_journal::Recorder;
 use zepto_transport::Transport;
 
 impl<X: Transport> ReceiveLane<X> {
@@ -27,7 +26,7 @@ impl<X: Transport> ReceiveLane<X> {
             Control::BindProducer { index, producer } => {
                 self.bind_producer(index, producer, ledger, now)?
             }
-            Control::CloseProducer { index, .. } => {
+            Control::CloseProducer { index } => {
                 if let Some(closed) = self.take_producer(index) {
                     ledger.producers_mut().close_replicated(closed, now);
                 }
@@ -58,15 +57,13 @@ impl<X: Transport> ReceiveLane<X> {
                 }
                 Err(reason) => self.refuse(partition, reason, ledger),
             },
-            Control::Filled { partition, rows } => self.end_fill(partition, rows, ledger),
-            Control::Room { bytes, refused } => self.answer_room(bytes, refused, ledger),
+            Control::Filled { partition, rows } => {
+                self.write_copy(partition, ledger, |copy| copy.end_fill(lane, rows))
+            }
+            Control::Room { bytes, refused } => Self::answer_room(bytes, refused, ledger),
             Control::IsSynced { again } => self.answer_is_synced(again, ledger),
             // The journal was just switched on, and this node has not begun its own.
-            Control::Sync | Control::SyncApart if ledger.journal().is_none() => Step::Wait,
-            Control::SyncApart => {
-                self.asked.sync_apart = true;
-                Step::Done
-            }
+            Control::Sync if ledger.journal().is_none() => Step::Wait,
             Control::Sync => {
                 self.asked.sync = true;
                 Step::Done
@@ -147,22 +144,9 @@ impl<X: Transport> ReceiveLane<X> {
         known.map_or_else(|reason| self.refuse(partition, reason, ledger), |()| Step::Done)
     }
 
-    fn end_fill(&mut self, partition: PartitionId, rows: u64, ledger: &mut Ledger) -> Step {
-        // Sync a new copy to disk before acknowledging it: once it counts as in sync, the copy that
-        // it replaces may be dropped.
-        self.asked.sync |= ledger.is_new_copy(partition)
-            && self.syncing.is_none()
-            && ledger.journal().is_some_and(Recorder::is_complete)
-            && !Defect::AdmittedBeforeSynced.planted();
-        let lane = self.from.number;
-        self.write_copy(partition, ledger, |copy| copy.end_fill(lane, rows))
-    }
-
     /// Tells the owner whether this shard has room for so many bytes. `refused` counts the ticks
     /// that the owner has refused on its behalf since the last question.
-    fn answer_room(&mut self, bytes: u64, refused: u32, ledger: &mut Ledger) -> Step {
-        self.asks_for_room = true;
-        self.allow_overdraft(ledger);
+    fn answer_room(bytes: u64, refused: u32, ledger: &mut Ledger) -> Step {
         // The store counts only what a lack of memory has refused.
         if ledger.store().is_full() || !ledger.disk_refuses() {
             ledger.store().count_refused(refused.into());
@@ -183,12 +167,11 @@ impl<X: Transport> ReceiveLane<X> {
     /// Tells the owner whether the earlier slots are synced. A first request starts a sync; a
     /// request with `again` polls that sync.
     fn answer_is_synced(&mut self, again: bool, ledger: &mut Ledger) -> Step {
-        let block = self.syncing.get_or_insert(0);
         let is_synced = ledger.journal_mut().filter(|it| it.is_complete()).is_none_or(|journal| {
             if !again && !Defect::AdmittedBeforeSynced.planted() {
-                *block = journal.want_sync();
+                self.syncing = journal.want_sync();
             }
-            journal.synced() >= *block
+            journal.synced() >= self.syncing
         });
         if is_synced { Step::Done } else { Step::Answer(Refusal::NotReady) }
     }

@@ -19,8 +19,7 @@ use zepto_transport::{LaneError, Transport};
 
 /// Slots that a tick may need: two bind records, a commit watermark, and the tick.
 const SLOTS_PER_TICK: u64 = 4;
-/// Binding an index to this id frees the index. A replica of an earlier release treats the id as an
-/// ordinary producer.
+/// Binding an index to this id frees the index.
 pub(crate) const NO_PRODUCER: ProducerId = ProducerId(0);
 
 pub(crate) struct SendLane<T: Transport> {
@@ -293,7 +292,7 @@ impl<T: Transport> SendLane<T> {
                 continue;
             }
             let record = if !producers.is_expected(known, now) {
-                Control::CloseProducer { index, producer: NO_PRODUCER }
+                Control::CloseProducer { index }
             } else if is_filling {
                 continue;
             } else {
@@ -332,15 +331,17 @@ impl<T: Transport> SendLane<T> {
 
     /// Publishes the slots of the batch, if it waits for this lane; returns the position that must
     /// be acknowledged.
-    pub fn finish_batch(&mut self, sync: Option<&Control>) -> Option<u64> {
+    pub fn finish_batch(&mut self, is_synced: bool) -> Option<u64> {
         if !core::mem::take(&mut self.in_batch) {
             return None;
         }
         let before = self.sender.tail();
-        sync.iter().for_each(|sync| self.push(&sync.slot()));
+        if is_synced {
+            self.push(&Control::Sync.slot());
+        }
         // Wait only up to the sync record: the replica reports no sync for the request for room
         // that may follow it.
-        let synced = (sync == Some(&Control::SyncApart)).then(|| self.head());
+        let synced = is_synced.then(|| self.head());
         self.ask_behind_ticks();
         self.publish();
         Some(if Defect::AckByEarlierBatch.planted() {

@@ -12,7 +12,7 @@
 //!   it.
 //! * *a replica is slow*: its lane fills up, and producers have to wait.
 //! * *a replica is full*: new ticks of its partitions are refused, and its copies stay in sync (see
-//!   [`crate::replicate::send::room`]).
+//!   [`crate::replicate::send::replica_memory`]).
 
 pub(crate) mod backfill;
 pub(crate) mod lane;
@@ -41,7 +41,6 @@ use zepto_cluster::view::{Destination, View};
 use zepto_core::copying::{CopyProgress, CopyStage};
 use zepto_core::defect::Defect;
 use zepto_core::fetch::{Fetch, NoPage};
-use zepto_core::slot::Control;
 use zepto_core::time::Nanos;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, Refusal};
 use zepto_transport::Transport;
@@ -69,12 +68,6 @@ pub(crate) struct SendLanes<T: Transport> {
     reported: BTreeMap<(PartitionId, NodeId), Epoch>,
     /// Partitions whose unsettled ticks must be sent again, because copies may lack them.
     pub(crate) uncommitted: BTreeSet<PartitionId>,
-    /// Whether replicas are asked for room. Set once all members run a release that can answer.
-    pub(crate) asks_for_room: bool,
-    /// See [`Allowance::pages`].
-    pub(crate) pages: Option<PageSize>,
-    /// The record that asks a replica for a sync.
-    pub(crate) sync: Control,
     next_number: u32,
     /// Declared number of copies.
     copies: usize,
@@ -94,9 +87,6 @@ impl<T: Transport> SendLanes<T> {
             pace: Pace::default(),
             reported: BTreeMap::new(),
             uncommitted: BTreeSet::new(),
-            asks_for_room: false,
-            pages: None,
-            sync: Control::Sync,
             next_number: 0,
             copies: 1,
             changed: false,
@@ -113,9 +103,6 @@ impl<T: Transport> SendLanes<T> {
         }
         self.next_number += 1;
         let mut lane = SendLane::new(self.next_number, opened);
-        if self.asks_for_room {
-            lane.memory.begin();
-        }
         // An in-sync copy may lack ticks of an earlier lane or an earlier owner.
         if let Some(view) = &self.view {
             for partition in (0..view.partitions() as u32).map(PartitionId) {
@@ -290,10 +277,9 @@ impl<T: Transport> SendLanes<T> {
     /// Publishes the slots of a batch, lane by lane; yields the (lane, position) pairs that it
     /// waits for.
     pub fn finish_batch(&mut self, is_synced: bool) -> impl Iterator<Item = (u32, u64)> + '_ {
-        let sync = is_synced.then_some(&self.sync);
-        let bit = if sync == Some(&Control::SyncApart) { SYNCED } else { 0 };
+        let bit = if is_synced { SYNCED } else { 0 };
         let lanes = self.lanes.iter_mut();
-        lanes.filter_map(move |lane| Some((lane.number | bit, lane.finish_batch(sync)?)))
+        lanes.filter_map(move |lane| Some((lane.number | bit, lane.finish_batch(is_synced)?)))
     }
 
     /// Whether all replicas of a partition that are in sync, or may be by now, have a lane and have
@@ -320,11 +306,11 @@ impl<T: Transport> SendLanes<T> {
         ledger: &mut Ledger,
         node: NodeId,
         fetch: Fetch,
+        size: PageSize,
     ) -> Result<Draft, NoPage> {
         let mut lanes = self.lanes.iter_mut().filter(|lane| lane.to.node == node);
         let supply = lanes.find_map(|lane| lane.backfill.supply(fetch.partition));
         let supply = supply.ok_or(NoPage::End)?;
-        let size = self.pages.ok_or(NoPage::End)?;
         let view = self.view.as_ref().ok_or(NoPage::End)?;
         let is_optional = is_optional(view.placement(), self.me.node, fetch.partition);
         supply.draft(ledger, fetch, size, is_optional.then_some(&mut self.pace))
@@ -365,14 +351,11 @@ impl<T: Transport> SendLanes<T> {
     pub fn fill(
         &mut self,
         ledger: &mut Ledger,
+        pages: PageSize,
         unchecked: &BTreeSet<PartitionId>,
         now: Nanos,
     ) -> usize {
         if self.lanes.iter().all(|lane| lane.backfill.is_idle()) {
-            return 0;
-        }
-        // Only pages can have cold ticks.
-        if self.pages.is_none() && ledger.store().has_history() {
             return 0;
         }
         let mut changed = Vec::new();
@@ -386,13 +369,8 @@ impl<T: Transport> SendLanes<T> {
         for lane in self.lanes.iter_mut().filter(|lane| now >= lane.backfill.rests_until) {
             let ticks = self.pace.ticks();
             let is_limited = self.pace.is_limited();
-            let mut allowance = Allowance {
-                is_optional: &is_optional,
-                ticks,
-                is_limited,
-                pages: self.pages,
-                unchecked,
-            };
+            let mut allowance =
+                Allowance { is_optional: &is_optional, ticks, is_limited, pages, unchecked };
             sent += lane.fill(ledger, now, &mut allowance, &mut changed);
             self.pace.spend(ticks - allowance.ticks);
             if let Some(partition) = lane.backfill.too_slow(&is_optional) {
@@ -463,7 +441,7 @@ impl<T: Transport> SendLanes<T> {
         match begin {
             // Another refusal of the same attempt.
             _ if lane.memory.is_awaited_by(partition) => {}
-            _ if has_no_room && lane.memory.is_asked() => {
+            _ if has_no_room => {
                 lane.backfill.cancel(partition);
                 lane.memory.refuse_copy(partition, ledger.store().bytes_of(partition), now);
             }

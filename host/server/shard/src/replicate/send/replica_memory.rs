@@ -46,10 +46,8 @@ pub(crate) struct Room {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
-    /// The replica is not asked, because its release may not support requests for room.
-    #[default]
-    NotAsked,
     /// The first answer has not arrived.
+    #[default]
     Unknown,
     Free,
     Full,
@@ -80,17 +78,6 @@ enum Stage {
 }
 
 impl Room {
-    /// From now on, the replica is asked.
-    pub fn begin(&mut self) {
-        if self.state == State::NotAsked {
-            self.state = State::Unknown;
-        }
-    }
-
-    pub fn is_asked(&self) -> bool {
-        self.state != State::NotAsked
-    }
-
     /// Whether ticks have to wait for the replica's first answer. Otherwise a full replica would
     /// get further ticks with every new lane.
     #[inline]
@@ -188,8 +175,7 @@ impl<T: Transport> SendLane<T> {
     /// Asks for room behind the ticks of a batch, if enough of them were sent since the last time.
     pub fn ask_behind_ticks(&mut self) {
         let head = self.head();
-        let memory = &self.memory;
-        if memory.is_asked() && head - memory.asked_at >= ASK_EVERY_SLOTS && self.has_slot() {
+        if head - self.memory.asked_at >= ASK_EVERY_SLOTS && self.has_slot() {
             let question = self.memory.question(head, None);
             self.push(&question.slot());
         }
@@ -212,12 +198,6 @@ impl<T: Transport> SendLane<T> {
 }
 
 impl<T: Transport> SendLanes<T> {
-    /// From now on, replicas are asked for room: all their programs know the question.
-    pub fn begin_asking(&mut self) {
-        self.asks_for_room = true;
-        self.lanes.iter_mut().for_each(|lane| lane.memory.begin());
-    }
-
     /// Asks the replicas whose turn it is, and follows their last answers.
     pub fn ask_for_room(&mut self, ledger: &Ledger, now: Nanos) {
         let mut has_changed = false;

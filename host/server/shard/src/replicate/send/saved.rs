@@ -19,9 +19,8 @@ const SHARE_WITHIN: Duration = Duration::from_millis(500);
 /// The disk at the other end of one lane.
 #[derive(Debug, Default)]
 pub(crate) struct Saved {
-    /// The replica has synced the slots below this index. `None` before the first question: until
-    /// then, it acknowledges the end of a fill only once that is synced.
-    pub below: Option<u64>,
+    /// The replica has synced the slots below this index.
+    pub below: u64,
     /// The end of the slots that the replica is syncing, and the time of the next question about
     /// them.
     syncing: Option<(u64, Nanos)>,
@@ -38,7 +37,7 @@ impl Saved {
         if self.asked.is_some() || self.syncing.is_some_and(|(_, due)| now < due) {
             return None;
         }
-        let is_new = self.below.is_some() && self.syncing.is_none();
+        let is_new = self.syncing.is_none();
         if is_new && may_wait && now.since(*self.sharing.get_or_insert(now)) < SHARE_WITHIN {
             return None;
         }
@@ -46,7 +45,6 @@ impl Saved {
         let end = self.syncing.map_or(index, |(end, _)| end);
         self.syncing = Some((end, now.after(ASK_AGAIN_AFTER)));
         self.asked = Some(index);
-        self.below.get_or_insert(0);
         Some(Control::IsSynced { again: end < index })
     }
 
@@ -57,8 +55,10 @@ impl Saved {
 
     /// The replica has acknowledged the slots below `position`.
     pub fn acknowledge(&mut self, position: u64) {
-        if self.asked.take_if(|index| *index < position).is_some() {
-            self.below = self.syncing.take().map(|(end, _)| end);
+        if self.asked.take_if(|index| *index < position).is_some()
+            && let Some((end, _)) = self.syncing.take()
+        {
+            self.below = end;
         }
     }
 }
@@ -69,12 +69,12 @@ mod tests {
 
     #[test]
     fn copies_share_a_sync_until_the_last_one_or_the_deadline() {
-        let mut saved = Saved { below: Some(0), ..Saved::default() };
+        let mut saved = Saved::default();
         let start = Nanos(1);
         assert!(saved.question(10, start, true).is_none());
         assert!(saved.question(20, start, false).is_some());
         saved.acknowledge(21);
-        assert_eq!(saved.below, Some(20));
+        assert_eq!(saved.below, 20);
         assert!(saved.question(30, start, true).is_none());
         assert!(saved.question(40, start.after(SHARE_WITHIN), true).is_some());
     }

@@ -7,7 +7,6 @@
 //! given up if its replica has no room, or if new ticks arrive faster than the earlier ones are
 //! sent.
 
-mod compat;
 mod send;
 
 use crate::fetch::{PageSize, Supply};
@@ -22,8 +21,8 @@ use zepto_core::time::Nanos;
 use zepto_core::{Epoch, NodeId, PartitionId, Refusal};
 use zepto_store::PartitionCopy;
 
-/// Attempts of a replica without room before an optional copy is given up: about a second. Only
-/// replicas that cannot be asked for room get them (see [`crate::replicate::send::room`]).
+/// Attempts before an optional copy is given up whose replica has reached a limit: about a second.
+/// A copy that lacks memory waits instead (see [`crate::replicate::send::replica_memory`]).
 const REFUSALS_MAX: u32 = 10;
 
 /// How copies may be sent in one step.
@@ -34,8 +33,8 @@ pub(crate) struct Allowance<'a> {
     pub ticks: usize,
     /// Whether an operator has limited the rate of such copies.
     pub is_limited: bool,
-    /// `None` while the cluster has a version in which copies fetch nothing.
-    pub pages: Option<PageSize>,
+    /// The size of the pages that copies fetch.
+    pub pages: PageSize,
     /// The partitions whose fills must not begin yet, because their cold ticks are being checked.
     pub unchecked: &'a BTreeSet<PartitionId>,
 }
@@ -144,8 +143,6 @@ enum Stage {
     Unsettled(PartitionCopy, Box<Stage>),
     /// The copy fetches the earlier ticks.
     Fetching(Supply),
-    /// See [`compat`].
-    Earlier(PartitionCopy),
     /// Only the record that ends the job is left.
     Ending,
     /// Everything was sent, below this slot.
@@ -156,8 +153,7 @@ enum Stage {
 
 impl Job {
     fn is_unsaved(&self, saved: &Saved) -> bool {
-        let lacks = |end| saved.below.is_some_and(|below| below < end);
-        self.need == Need::Fill && matches!(self.stage, Stage::Sent(end) if lacks(end))
+        self.need == Need::Fill && matches!(self.stage, Stage::Sent(end) if saved.below < end)
     }
 
     fn supply(&self) -> Option<&Supply> {
@@ -259,9 +255,7 @@ impl Backfill {
         let job = self.jobs.get(&partition);
         let sent = job.is_none_or(|job| match job.stage {
             Stage::Unsettled(..) => false,
-            Stage::Fetching(_) | Stage::Earlier(_) | Stage::Ending | Stage::Sent(_) => {
-                !job.counts_when_complete
-            }
+            Stage::Fetching(_) | Stage::Ending | Stage::Sent(_) => !job.counts_when_complete,
             Stage::Complete => true,
         });
         sent && !self.queued.contains(partition)
@@ -309,7 +303,7 @@ impl Backfill {
 
     /// The question about the replica's disk for the slot with this index, if one is due.
     fn question(&mut self, index: u64, now: Nanos) -> Option<Control> {
-        if self.saved.below.is_some() && !self.has_unsaved() {
+        if !self.has_unsaved() {
             return None;
         }
         let is_awaited = |job: &Job| job.counts_when_complete && job.is_unsaved(&self.saved);
@@ -333,14 +327,12 @@ impl Backfill {
             to,
             stage: match job.stage {
                 Stage::Unsettled(..) => CopyStage::DualWrite,
-                Stage::Fetching(_) | Stage::Earlier(_) | Stage::Ending | Stage::Sent(_) => {
-                    CopyStage::Copying
-                }
+                Stage::Fetching(_) | Stage::Ending | Stage::Sent(_) => CopyStage::Copying,
                 Stage::Complete => CopyStage::Complete,
             },
             ticks: match &job.stage {
                 Stage::Fetching(supply) => supply.reached - 1,
-                Stage::Unsettled(..) | Stage::Earlier(_) | Stage::Ending => job.rows,
+                Stage::Unsettled(..) | Stage::Ending => job.rows,
                 Stage::Sent(_) | Stage::Complete => job.of,
             },
             of: job.supply().map_or(job.of, |supply| supply.frontier - 1),

@@ -43,17 +43,14 @@ impl<T: Transport> SendLane<T> {
         }
         let before = self.head();
         let limit = before + FILL_BATCH as u64;
-        if allowance.pages.is_some()
-            && self.has_slot()
+        if self.has_slot()
             && let Some(question) = self.backfill.question(before, now)
         {
             self.push(&question.slot());
         }
         while self.head() < limit && self.begin_next(ledger, now, allowance, changed) {}
         while self.head() < limit && self.send_rows(ledger, allowance, changed) {}
-        if let Some(size) = allowance.pages {
-            self.tend_supplies(ledger, size);
-        }
+        self.tend_supplies(ledger, allowance.pages);
         let sent = (self.head() - before) as usize;
         if sent > 0 {
             self.publish();
@@ -136,21 +133,17 @@ impl<T: Transport> SendLane<T> {
             self.backfill.queued.remove(partition);
             return true;
         };
-        let has_pages = allowance.pages.is_some();
         let Extent { from, unsettled, fetches, counts_when_complete } =
-            self.extent(ledger, partition, need, next, has_pages);
+            self.extent(ledger, partition, need, next);
         let begun = self.head();
         let keep = need.keeps();
         let earlier = if fetches {
             let attempt = u64::from(self.number) << 48 ^ begun;
-            Some(Stage::Fetching(Supply::new(attempt, ledger.base_epoch(partition), unsettled)))
-        } else if keep || has_pages {
-            Some(Stage::Ending)
+            Stage::Fetching(Supply::new(attempt, ledger.base_epoch(partition), unsettled))
         } else {
-            super::compat::earlier_rows(ledger, partition, from..unsettled)
+            Stage::Ending
         };
-        let recent = ledger.store().copy_partition(partition, unsettled..next);
-        let Some((recent, earlier)) = recent.zip(earlier) else {
+        let Some(recent) = ledger.store().copy_partition(partition, unsettled..next) else {
             self.backfill.queued.remove(partition);
             return true;
         };
@@ -186,14 +179,7 @@ impl<T: Transport> SendLane<T> {
     }
 
     /// Decides which of the ticks below `next` a copy gets, and how.
-    fn extent(
-        &self,
-        ledger: &Ledger,
-        partition: PartitionId,
-        need: Need,
-        next: u64,
-        has_pages: bool,
-    ) -> Extent {
+    fn extent(&self, ledger: &Ledger, partition: PartitionId, need: Need, next: u64) -> Extent {
         // Cold ticks never go through a lane. In-sync copies have them.
         let border = ledger.store().border(partition);
         let settled =
@@ -207,18 +193,15 @@ impl<T: Transport> SendLane<T> {
         };
         // If the owner's retention has dropped ticks beyond `from`, only pages say which of the
         // replica's old ticks may stay. A store with history cannot apply that to cold ticks. So
-        // without pages, or with history, such a copy starts empty.
+        // with history, such a copy starts empty.
         let kept_from = ledger.store().kept_from(partition).unwrap_or(1);
         let from = self.caught_up_from(ledger, partition).filter(|from| (2..=next).contains(from));
         let from = from
-            .filter(|from| {
-                !need.keeps() && (has_pages && !ledger.store().has_history() || kept_from <= *from)
-            })
+            .filter(|from| !need.keeps() && (!ledger.store().has_history() || kept_from <= *from))
             .unwrap_or(0);
         let commit_watermark = commit_watermark.max(from);
         let unsettled = unsettled.max(from);
-        let fetches =
-            has_pages && !need.keeps() && unsettled > 1 && from < unsettled.max(kept_from);
+        let fetches = !need.keeps() && unsettled > 1 && from < unsettled.max(kept_from);
         Extent { from, unsettled, fetches, counts_when_complete: unsettled > commit_watermark }
     }
 
@@ -253,8 +236,7 @@ impl<T: Transport> SendLane<T> {
             .find(|(_, job)| unsettled(job) && job.need.keeps())
             .or_else(|| jobs.iter().find(|(partition, job)| unsettled(job) && may_go(partition)))
             .or_else(|| jobs.iter().find(|(partition, job)| ending(job) && may_go(partition)))
-            .map(|(partition, _)| *partition)
-            .or_else(|| self.backfill.with_earlier_rows().find(may_go));
+            .map(|(partition, _)| *partition);
         let Some(partition) = next else { return false };
         let is_optional = (allowance.is_optional)(partition);
         let epoch = ledger.epoch(partition);
@@ -272,23 +254,20 @@ impl<T: Transport> SendLane<T> {
         let max = FILL_BATCH.min(room as usize - 2).min(allowed);
         let give = |tick: &zepto_core::Tick| rows.push(slot::slot_of(tick));
         let Some(job) = self.backfill.jobs.get_mut(&partition) else { return false };
-        let (waits, expired) = match &mut job.stage {
-            Stage::Unsettled(copy, _) => (true, copy.read(max, give)),
-            Stage::Ending => (false, None),
-            Stage::Earlier(copy) => (false, copy.read(max, give)),
+        let expired = match &mut job.stage {
+            Stage::Unsettled(copy, _) => copy.read(max, give),
+            Stage::Ending => None,
             Stage::Fetching(_) | Stage::Sent(_) | Stage::Complete => return false,
         };
         job.rows += rows.len() as u64;
         if is_optional {
             allowance.ticks -= rows.len();
         }
-        if waits {
-            job.waiting += rows.len();
-            self.backfill.waiting += rows.len();
-            let sent = rows.len().min(job.expected);
-            job.expected -= sent;
-            self.backfill.expected -= sent;
-        }
+        job.waiting += rows.len();
+        self.backfill.waiting += rows.len();
+        let sent = rows.len().min(job.expected);
+        job.expected -= sent;
+        self.backfill.expected -= sent;
         ledger.counters_mut().rows_copied += rows.len() as u64;
         if !rows.is_empty() {
             let digest = rows.iter().fold(0, |sum: u64, row| sum.wrapping_add(slot::digest(row)));
@@ -335,7 +314,6 @@ impl<T: Transport> SendLane<T> {
             Stage::Unsettled(copy, _) => {
                 copy.is_done() && job.producers.is_empty() && job.need.keeps()
             }
-            Stage::Earlier(copy) => copy.is_done(),
             Stage::Ending => true,
             Stage::Fetching(supply) => supply.is_over,
             Stage::Sent(_) | Stage::Complete => false,
