@@ -183,6 +183,12 @@ impl Raft {
         }
     }
 
+    /// Keeps this peer from becoming a candidate again, as it does when a hand-over takes too long.
+    /// It still votes.
+    pub fn retire(&self) {
+        self.core.runtime_config().elect(false);
+    }
+
     fn leading(&self) -> Result<RaftMetrics<Types>, Reason> {
         if let Some(reason) = self.failure() {
             return Err(reason);

@@ -164,6 +164,11 @@ impl Leaver<'_> {
             let incarnation = self.local.incarnation;
             self.is_committed(Command::KeepDrain { node, incarnation, lasts: false }).await;
         }
+        if self.is_over() {
+            // A node that was declared dead may be one that can only send. As the leader, it would
+            // keep the others from electing one that they can reach, until its process ends.
+            self.joined.log.retire();
+        }
         self.hand_over_lead().await;
         loop {
             let index = state.index();
@@ -205,12 +210,17 @@ impl Leaver<'_> {
         opinions.get(&node).is_some_and(|observed| observed.opinion != Opinion::Alive)
     }
 
+    /// Whether the log has ended this incarnation.
+    fn is_over(&self) -> bool {
+        let view = self.joined.log.state().view();
+        view.placement().member(self.joined.node).is_none_or(|member| {
+            member.incarnation != self.local.incarnation || member.state == MemberState::Dead
+        })
+    }
+
     fn departure(&self) -> Departure {
         let view = self.joined.log.state().view();
-        let is_over = view.placement().member(self.joined.node).is_none_or(|member| {
-            member.incarnation != self.local.incarnation || member.state == MemberState::Dead
-        });
-        if is_over {
+        if self.is_over() {
             Departure::Free
         } else {
             departure(view.placement(), self.joined.node, |node| self.is_silent(node))

@@ -1,11 +1,11 @@
-//! A voter that can no longer write its log.
+//! A voter that can no longer write its log, or is about to end.
 
 use super::world::{World, simulate};
 use crate::raft::Compaction;
 use crate::testing::{LONG, bootstrap, intern};
 use crate::{BarrierError, ControlLog, Outcome, Reason};
 use core::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 #[test]
 fn full_disk_ends_only_that_voter() {
@@ -35,4 +35,25 @@ fn full_disk_ends_only_that_voter() {
             world.check();
         });
     }
+}
+
+#[test]
+fn retired_leader_does_not_lead_again_after_a_failed_hand_over() {
+    let leads_again = |seed, retires| {
+        simulate(seed, async move {
+            let world = World::of(3, seed, Compaction::default()).await;
+            let (leader, raft) = world.leader().await;
+            // Nothing gets through for a moment, as on a busy machine.
+            world.net.cut((0..3).flat_map(|from| (0..3).map(move |to| (from, to))));
+            if retires {
+                raft.retire();
+            }
+            raft.hand_over(world.raft((leader + 1) % 3).id()).await;
+            sleep(Duration::from_secs(3)).await;
+            world.net.heal();
+            timeout(LONG, world.leader()).await.unwrap().0 == leader
+        })
+    };
+    assert!((0..16).any(|seed| leads_again(seed, false)), "the test provokes it");
+    assert!(!(0..16).any(|seed| leads_again(seed, true)));
 }
