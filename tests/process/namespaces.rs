@@ -342,8 +342,8 @@ fn ucx_falls_back_behind_firewall() {
 }
 
 /// No open connection of UCX breaks: its packets are only lost. New ones are refused meanwhile. If
-/// they hung until the path is back, some would be reset during their handshakes, which aborts a UCX
-/// before 1.24. `ucx_falls_back_behind_firewall` has connections that hang.
+/// they hung until the path is back, some would be reset during their handshakes, which aborts a
+/// UCX before 1.24. `ucx_falls_back_behind_firewall` has connections that hang.
 #[test]
 fn ucx_lanes_go_to_tcp_and_return() {
     let Some(world) = Net::new(true).map(World::of) else { return };

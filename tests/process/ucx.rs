@@ -148,8 +148,8 @@ fn copies_fall_back_to_rpc() {
 #[test]
 fn copies_avoid_the_tcp_of_a_ucx_that_may_abort() {
     let directory = tempfile::tempdir().expect("a directory");
-    let a = start("a", "^ib", directory.path(), &[]);
-    let b = start("b", "^ib", directory.path(), &[&a.address]);
+    let a = start("a", "all", directory.path(), &[]);
+    let b = start("b", "all", directory.path(), &[&a.address]);
     assert_replication([&a, &b], &a);
     let status = run(["status", "--at", &a.address], SOON).code(0).stdout;
     let (_, version) = status.split_once("UCX 1.").expect("the version of UCX");

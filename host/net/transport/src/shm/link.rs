@@ -1,8 +1,8 @@
 //! The link of a lane in shared memory: the socket of its handshake.
 //!
 //! A sender wakes its receiver by the receiver's wakeup. A receiver wakes its sender by a message
-//! of one byte, and only if that sender has parked. The kernel closes the socket when either process
-//! ends. A signal is such a byte from the sender.
+//! of one byte, and only if that sender has parked. The kernel closes the socket when either
+//! process ends. A signal is such a byte from the sender.
 
 use crate::mailbox::{LaneReceiver, LaneSender, Link};
 use crate::waiting::{Carries, Poller, Wakeup, Watched};

@@ -170,7 +170,7 @@ fn ucx_reports_unknown_transport() {
 
 #[test]
 fn ucx_before_1_24_uses_its_tcp_only_if_told_to() {
-    run_isolated("tcp_is_avoided", "^ib");
+    run_isolated("tcp_is_avoided", "all");
     run_isolated("tcp_is_used", "tcp,shm");
 }
 
@@ -365,7 +365,8 @@ mod isolated {
         let mut rx = writer.accept(&here);
         until("every slot of the lane has arrived", || {
             here.progress();
-            rx.poll().expect("a valid tail") == u64::from(WRITER_SLOTS)
+            rx.load().expect("a valid tail");
+            rx.tail() == u64::from(WRITER_SLOTS)
         });
         writer.stop();
         // This sends two messages of at least one line for each slot, and none of them replaces an
@@ -525,6 +526,7 @@ mod isolated {
     #[test]
     #[ignore = "needs its own process"]
     fn tcp_is_avoided() {
+        let inherited = listeners();
         let [here, there] = [(); 2].map(|()| Ucx::open(&UcxOptions::default()).expect("UCX"));
         let report = report().expect("it is open");
         let minor = report.version.split('.').nth(1).and_then(|it| it.parse::<u32>().ok());
@@ -532,19 +534,20 @@ mod isolated {
         assert_eq!(report.avoids_tcp, may_abort, "{report:?}");
         let opened = lane(&here, &there, spec(64));
         assert_eq!(matches!(opened, Err(LaneError::Transport(TransportError::NoRdma))), may_abort);
-        assert_eq!(is_listening(), !may_abort);
+        assert_eq!(listeners() == inherited, may_abort);
     }
 
     #[test]
     #[ignore = "needs its own process"]
     fn tcp_is_used() {
+        let inherited = listeners();
         let [here, there] = [(); 2].map(|()| Ucx::open(&UcxOptions::default()).expect("UCX"));
         carry(&here, &there);
-        assert!(here.lanes().contains(&"tcp".to_owned()) && is_listening());
+        assert!(here.lanes().contains(&"tcp".to_owned()) && listeners() > inherited);
     }
 
-    /// Whether this process has a socket that accepts TCP connections.
-    fn is_listening() -> bool {
+    /// The number of sockets with which this process accepts TCP connections.
+    fn listeners() -> usize {
         const LISTEN: &str = "0A";
         let table = std::fs::read_to_string("/proc/self/net/tcp").expect("the system's sockets");
         let rows = table.lines().map(|line| Vec::from_iter(line.split_whitespace()));
@@ -552,7 +555,9 @@ mod isolated {
         let listeners =
             Vec::from_iter(listeners.map(|row| PathBuf::from(format!("socket:[{}]", row[9]))));
         let own = std::fs::read_dir("/proc/self/fd").expect("the descriptors").flatten();
-        own.filter_map(|entry| entry.path().read_link().ok()).any(|it| listeners.contains(&it))
+        own.filter_map(|entry| entry.path().read_link().ok())
+            .filter(|it| listeners.contains(it))
+            .count()
     }
 
     #[test]
