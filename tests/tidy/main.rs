@@ -11,6 +11,7 @@ mod promises;
 mod short_run;
 mod text;
 mod tree;
+mod unit_tests;
 mod words;
 
 /// Fails with every violation, one to a line.
