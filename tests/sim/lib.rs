@@ -15,7 +15,7 @@
 //!   │                            ├─ snapshots ──── controllers::snapshot
 //!   │                            ├─ parts ──────── controllers::part, zepto_shard::cut
 //!   │                            ├─ nights ─────── controllers::stop, recovery
-//!   │                            ├─ journals ───── zepto_journal
+//!   │                            ├─ journals ───── zepto_journal, controllers::deletion
 //!   │                            ├─ fetches ────── zepto_shard::fetch
 //!   │                            ├─ reading ────── subscriber::Receiver, scan::Progress
 //!   │                            └─ faults, disks, lanes, feeds, readers

@@ -4,13 +4,14 @@
 //! * [`plan`]: the faults. `rot`: damage to several disks at once.
 //! * `history`: eviction. `space`: disks that are too small for a history.
 //! * `start`: how a node returns. `workers`: who writes, syncs and checkpoints.
-//! * `requests`: syncs, deletions and the positions of feeds.
+//! * `requests`: syncs and the positions of feeds. `deletions`: an operator deletes ticks.
 //! * `checks`: what [`Levels`] gets to see.
 //!
 //! After the faults, the cluster must come to rest with every tick that it has promised to keep.
 //! Then all nodes end once more, and must return with the same ticks.
 
 mod checks;
+mod deletions;
 pub mod disk;
 mod history;
 pub mod plan;
@@ -68,6 +69,8 @@ pub(super) struct Journals {
     rotten: BTreeSet<(NodeId, PartitionId)>,
     pub levels: Levels,
     requests: Requests,
+    /// The deletion that is on its way.
+    deletion: Option<deletions::Request>,
 }
 
 /// The machine of a node.
@@ -147,7 +150,7 @@ impl World {
         let last = self.log.placement().deletions.last();
         self.plan.journals.is_none()
             || self.journals.are_complete
-                && !self.journals.requests.is_deleting()
+                && self.journals.deletion.is_none()
                 && shards.all(|it| it.shard.has_deleted(last))
                 && self
                     .machines

@@ -1,26 +1,22 @@
-//! What nodes do for clients: they sync all journals, delete ticks, and keep feed positions.
-//! A request that meets a fault is given up.
+//! What nodes do for clients: they sync all journals, and keep feed positions. A request that meets
+//! a fault is given up.
 
 use super::{Step, Workers};
 use crate::feeder::new_feed;
 use crate::lanes::{Progress, collect, reply, send};
 use crate::machine::Machine;
 use crate::oracle::levels::Moment;
-use crate::oracle::{Content, Oracle, Verdict, ensure};
-use crate::parts::reader_of;
+use crate::oracle::{Oracle, Verdict, ensure};
 use crate::plan::MS;
 use crate::world::{Event, RECOVER_WITHIN_NS, World};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
-use zepto_cluster::topology::deletions::{Deletion, Selector};
+use zepto_cluster::topology::Command;
 use zepto_cluster::topology::writers::{Scope, WriterStep};
-use zepto_cluster::topology::{Applied, Command};
 use zepto_core::defect::Defect;
-use zepto_core::kinds::KindSet;
-use zepto_core::partitions::Partitions;
-use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
-use zepto_shard::{ShardCommand, cut};
+use zepto_core::{Epoch, Incarnation, NodeId};
+use zepto_shard::ShardCommand;
 
 /// Parts in which a feed is sent. After each one, it has a position.
 const FEED_PARTS: u64 = 16;
@@ -30,36 +26,14 @@ const FEED_PARTS: u64 = 16;
 pub(super) struct Requests {
     /// By producer: a position that waits for its sync.
     positions: BTreeMap<usize, (Command, Sync)>,
-    deleting: Option<Deleting>,
 }
 
 /// A sync of all running members.
-struct Sync {
+pub(super) struct Sync {
     /// The number of acknowledgements before it, and the index of the log.
     after: Moment,
     members: Vec<(NodeId, Incarnation)>,
     answers: Vec<Receiver<()>>,
-}
-
-struct Deleting {
-    deletion: Deletion,
-    /// The ticks that the owners have selected.
-    ids: BTreeSet<u64>,
-    stage: Stage,
-}
-
-enum Stage {
-    /// Waits for owners that know the log.
-    Cutting,
-    Confirming(Vec<Receiver<bool>>),
-    Syncing(Sync),
-    Proposed,
-}
-
-impl Requests {
-    pub fn is_deleting(&self) -> bool {
-        self.deleting.is_some()
-    }
 }
 
 impl World {
@@ -73,8 +47,8 @@ impl World {
         for producer in 0..self.feeders.len() {
             self.keep_position(producer);
         }
-        if let Some(deleting) = self.journals.requests.deleting.take() {
-            self.journals.requests.deleting = self.delete(deleting);
+        if let Some(request) = self.journals.deletion.take() {
+            self.journals.deletion = self.go_on_deleting(request);
         }
         let pause = self.rng.within(MS / 10, MS / 2);
         self.after(pause, Event::Journal(Step::Serve));
@@ -86,7 +60,7 @@ impl World {
     }
 
     /// Asks all shards of the running members, which must know an index; `None` if one is gone.
-    fn begin_sync(&self, index: u64) -> Option<Sync> {
+    pub(super) fn begin_sync(&self, index: u64) -> Option<Sync> {
         let members = self.running();
         let mut answers = Vec::new();
         for &(node, _) in &members {
@@ -113,18 +87,33 @@ impl World {
         self.begin_sync(journals.is_on().then_some(journals.since)?)
     }
 
-    fn poll_sync(&mut self, sync: &mut Sync) -> Progress {
+    /// Whether the members that were asked have synced, and are still all that run.
+    pub(super) fn poll_members(&mut self, sync: &mut Sync) -> Progress {
         let progress = collect(&mut sync.answers, |()| true);
         if matches!(progress, Progress::Done) {
-            if sync.members != self.running() || self.log.placement().offline().next().is_some() {
+            if sync.members != self.running() {
                 return Progress::Failed;
             }
-            let now = self.now();
-            let count = sync.after.count;
-            self.trace().note(|| format!("{now:>12} {count} acknowledged ticks are synced"));
-            self.journals.levels.synced(sync.after);
+            if !self.has_offline_partition() {
+                let now = self.now();
+                let count = sync.after.count;
+                self.trace().note(|| format!("{now:>12} {count} acknowledged ticks are synced"));
+                self.journals.levels.synced(sync.after);
+            }
         }
         progress
+    }
+
+    /// Like [`Self::poll_members`], but for a client, which needs all partitions synced.
+    fn poll_sync(&mut self, sync: &mut Sync) -> Progress {
+        match self.poll_members(sync) {
+            Progress::Done if self.has_offline_partition() => Progress::Failed,
+            progress => progress,
+        }
+    }
+
+    fn has_offline_partition(&self) -> bool {
+        self.log.placement().offline().next().is_some()
     }
 
     /// Syncs a cluster that is at rest.
@@ -145,9 +134,7 @@ impl World {
 
     /// Lets each feed send its first part. Every second one has a name instead, and never waits.
     pub(super) fn begin_feeds(&mut self) {
-        let has_names = self.log.version().keeps_writers()
-            && self.plan.journals.is_some_and(|it| it.is_on)
-            && !self.has_retention();
+        let has_names = self.plan.journals.is_some_and(|it| it.is_on) && !self.has_retention();
         for producer in 0..self.feeders.len() {
             let plan = self.feeders[producer].plan;
             if plan.is_feed && has_names && plan.step_ns.is_multiple_of(2) {
@@ -217,91 +204,5 @@ impl World {
         let now = self.now();
         self.trace().note(|| format!("{now:>12} producer {producer} continues at {position:?}"));
         self.feeders[producer].continue_at(position, Arc::clone(self.log.view(index)));
-    }
-
-    /// An operator deletes a time of one symbol or of all.
-    pub(super) fn begin_deletion(&mut self) {
-        let symbol = *self.rng.pick(&self.feeders[0].symbols);
-        let sent = self.feeders.iter().map(|feeder| feeder.sent).max().unwrap_or_default();
-        let first_ns = 1_000 + self.rng.below(sent / 4 + 1) * self.rng.below(2);
-        let last_ns = first_ns + self.rng.log_within(1, 1_000);
-        let symbols = self.rng.chance(500_000).then(|| vec![symbol]);
-        let mut selector = Selector::new(0, symbols, first_ns..=last_ns);
-        if last_ns.is_multiple_of(3) && self.log.topology().version.can_correct() {
-            selector.kinds = KindSet::TRADES;
-        }
-        let deletion = Deletion { selector, cut: Vec::new(), seen: self.log.index(), ticks: 0 };
-        let deleting = Deleting { deletion, ids: BTreeSet::new(), stage: Stage::Cutting };
-        self.journals.requests.deleting.get_or_insert(deleting);
-    }
-
-    /// Takes the next step of a deletion; `None` if it is given up.
-    fn delete(&mut self, mut deleting: Deleting) -> Option<Deleting> {
-        let progress = match &mut deleting.stage {
-            Stage::Cutting => return self.cut(deleting),
-            Stage::Confirming(answers) => collect(answers, |is_confirmed| is_confirmed),
-            Stage::Syncing(sync) => self.poll_sync(sync),
-            Stage::Proposed => Progress::Waits,
-        };
-        deleting.stage = match (progress, deleting.stage) {
-            (Progress::Failed, _) => return None,
-            (Progress::Waits, stage) => stage,
-            (Progress::Done, Stage::Confirming(_)) => {
-                Stage::Syncing(self.begin_sync(deleting.deletion.seen)?)
-            }
-            (Progress::Done, _) => {
-                self.propose(Command::Delete(Box::new(deleting.deletion.clone())));
-                Stage::Proposed
-            }
-        };
-        Some(deleting)
-    }
-
-    /// Takes the cut from the owners, once all of them can tell it.
-    fn cut(&mut self, mut deleting: Deleting) -> Option<Deleting> {
-        deleting.deletion.seen = self.log.index();
-        let placement = self.log.placement();
-        let mut told = Vec::new();
-        for (node, machine) in self.machines.iter().enumerate() {
-            let view = machine.view.load_full();
-            let process = machine.process.as_ref().filter(|_| view.index() == self.log.index());
-            let Some(process) = process.filter(|_| self.is_healthy(machine.id)) else { continue };
-            let all = Partitions::all(view.partitions() as u32);
-            told.push((node, process, cut::ends(&view, machine.id, &all, reader_of(process))));
-        }
-        let ends = told.iter().flat_map(|(.., ends)| ends.iter().copied());
-        let cut: BTreeMap<PartitionId, u64> = ends.collect();
-        let is_hindered = cut.keys().any(|id| placement.hinders_deletion(*id).is_some());
-        if cut.len() < placement.assignments.len() || is_hindered {
-            return (!self.healed).then_some(deleting);
-        }
-        let selector = &deleting.deletion.selector;
-        let mut answers = Vec::new();
-        for (node, process, ends) in told {
-            let read =
-                |(id, _): &(_, u64)| Content::read(reader_of(process)(*id), *id, self.plan.bits);
-            // An owner counts the ticks, so it must be able to read them.
-            let ticks = ends
-                .iter()
-                .map(read)
-                .collect::<Option<Vec<_>>>()?
-                .into_iter()
-                .flat_map(|content| content.ticks);
-            let selected = ticks.filter(|it| selector.covers(it));
-            deleting.ids.extend(selected.map(|tick| tick.user[0]));
-            answers.extend(self.ask_copies(node, &cut::to_confirm(&ends)));
-        }
-        deleting.deletion.cut = cut.into_iter().collect();
-        deleting.deletion.ticks = deleting.ids.len() as u64;
-        Some(Deleting { stage: Stage::Confirming(answers), ..deleting })
-    }
-
-    /// Tells the oracle of a deletion that the log has taken.
-    pub(super) fn follow_deletion(&mut self, command: &Command, applied: &Applied) {
-        let Command::Delete(deletion) = command else { return };
-        let deleting = self.journals.requests.deleting.take();
-        if let (Some(Deleting { ids, .. }), Applied::Changed(_)) = (deleting, applied) {
-            self.journals.levels.deleted(self.log.index(), &deletion.selector, &ids);
-        }
     }
 }

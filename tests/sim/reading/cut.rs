@@ -1,7 +1,6 @@
 //! A program takes a cut: it asks one owner after the other, until it has the end of every
 //! partition.
 
-use super::Program;
 use crate::lanes::{Progress, collect};
 use crate::oracle::reading::Taken;
 use crate::parts::reader_of;
@@ -10,15 +9,16 @@ use crate::world::World;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::Receiver;
 use zepto_client::scan::Cut;
-use zepto_core::PartitionId;
+use zepto_cluster::view::View;
+use zepto_core::{NodeId, PartitionId};
 use zepto_shard::cut;
 use zepto_store::reading::End;
 
 /// Time after which a program asks again.
-const ANSWER_WITHIN_NS: u64 = 30 * MS;
+pub(crate) const ANSWER_WITHIN_NS: u64 = 30 * MS;
 
 /// A cut that is being taken.
-pub(super) struct Cutting {
+pub(crate) struct Cutting {
     /// The ticks that were acknowledged when it began.
     acknowledged: BTreeSet<u64>,
     index: u64,
@@ -27,22 +27,22 @@ pub(super) struct Cutting {
 }
 
 /// The answer of an owner, which waits for its copies.
-struct Asked {
+pub(crate) struct Asked {
     index: u64,
-    ends: Vec<End>,
-    confirmations: Vec<Receiver<bool>>,
+    pub ends: Vec<End>,
+    pub confirmations: Vec<Receiver<bool>>,
     until: u64,
 }
 
 impl World {
-    pub(super) fn begin_cut(&self) -> Cutting {
+    pub(crate) fn begin_cut(&self) -> Cutting {
         let acknowledged = self.durability.acknowledged().keys().copied();
         let acknowledged = acknowledged.chain(self.journals.levels.acknowledged_ids()).collect();
         Cutting { acknowledged, index: u64::MAX, ends: BTreeMap::new(), asked: None }
     }
 
     /// Returns the cut once it is complete.
-    pub(super) fn go_on_cutting(&mut self, program: &Program, it: &mut Cutting) -> Option<Taken> {
+    pub(crate) fn go_on_cutting(&mut self, view: &View, it: &mut Cutting) -> Option<Taken> {
         if let Some(mut asked) = it.asked.take() {
             match collect(&mut asked.confirmations, |is_confirmed| is_confirmed) {
                 Progress::Waits if self.now() < asked.until => it.asked = Some(asked),
@@ -57,12 +57,12 @@ impl World {
         let left: Vec<PartitionId> = all.filter(|id| !it.ends.contains_key(id)).collect();
         if !left.is_empty() {
             if it.asked.is_none() {
-                let owner = program.view.owner(*self.rng.pick(&left))?;
+                let owner = view.owner(*self.rng.pick(&left))?;
                 it.asked = self.ask_for_ends(owner.id, &left);
             }
             return None;
         }
-        let cluster = program.view.placement().cluster;
+        let cluster = view.placement().cluster;
         let cut = Cut { cluster, index: it.index, ends: it.ends.values().copied().collect() };
         let sent = self.feeders.iter().map(|one| one.sent.max(one.rows.len() as u64)).collect();
         let mut acknowledged = core::mem::take(&mut it.acknowledged);
@@ -71,7 +71,8 @@ impl World {
         Some(Taken { cut, acknowledged, sent })
     }
 
-    fn ask_for_ends(&self, node: zepto_core::NodeId, left: &[PartitionId]) -> Option<Asked> {
+    /// Has a node ask its copies to confirm its ends; `None` if it does not answer now.
+    pub(crate) fn ask_for_ends(&self, node: NodeId, left: &[PartitionId]) -> Option<Asked> {
         let (process, view) = self.answering(node)?;
         let ends = cut::ends(&view, node, &left.iter().copied().collect(), reader_of(process));
         // Like a real node, it asks only where there is another copy.

@@ -3,7 +3,7 @@
 //! Each begins with a [`cut`], and learns of new views late. Its requests take no time: they reach
 //! a node at a step of the program, unless the node is paused.
 
-mod cut;
+pub(crate) mod cut;
 mod scans;
 mod subscribers;
 
@@ -148,7 +148,7 @@ impl World {
                 program.selection = self.draw_selection(program.scans_left > 0);
                 Stage::Cutting(self.begin_cut())
             }
-            Stage::Cutting(mut cutting) => match self.go_on_cutting(&program, &mut cutting) {
+            Stage::Cutting(mut cutting) => match self.go_on_cutting(&program.view, &mut cutting) {
                 None => Stage::Cutting(cutting),
                 Some(taken) if program.scans_left > 0 => self.begin_scan(&mut program, taken),
                 Some(taken) => self.subscribe(&mut program, taken),

@@ -5,6 +5,7 @@
 //! virtual time.
 
 pub mod comparison;
+pub mod deletion;
 pub mod deploy;
 pub mod jobs;
 pub mod leave;

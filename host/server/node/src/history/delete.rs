@@ -1,13 +1,8 @@
-//! Deletes ticks. Any member leads a deletion:
-//!
-//! 1. The owners tell the *cut*: how far their partitions are on all copies, and what is selected.
-//!    For a deletion of some kinds or one tick, and for a replacement, the client asks them.
-//! 2. All members sync their journals, so that no sequence below the cut is ever used again.
-//! 3. One entry of the log says what is deleted ([`zepto_cluster::topology::deletions`]).
-//! 4. All members confirm that they have carried it out.
+//! Deletes ticks: drives the [controller](zepto_cluster::controllers::deletion) on the member that
+//! leads a deletion, and answers its question on the owners.
 
 use crate::context::Joined;
-use crate::journal::sync::{self, AGAIN_AFTER, left};
+use crate::journal::sync::{self, left};
 use crate::log::Log;
 use crate::service::refusal::{catch_up, committed, of_member, refused, unread};
 use crate::shards::{confirmed_ends, port_of};
@@ -16,24 +11,24 @@ use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
+use zepto_cluster::controllers::deletion::{
+    Answer, Count, Cut, Deleting, Effect, Event, Failure, Mode, PAUSE, Question,
+};
 use zepto_cluster::topology::deletions::{Deletion, Selector, in_words};
 use zepto_cluster::topology::{Member, Refused};
+use zepto_cluster::view::View;
 use zepto_control::{Command, ControlLog, Outcome, Reason};
-use zepto_core::partitions::Partitions;
-use zepto_core::version::Version;
-use zepto_core::{NodeId, PartitionId, Refusal};
+use zepto_core::Refusal;
+use zepto_core::time::Nanos;
 use zepto_protocol::message::{
     CutRequest, DeleteRequest, Deleted, KnownDeletions, PartitionCut, Request, Response,
 };
 use zepto_protocol::{AskError, ask_living};
 use zepto_rpc::{HandlerError, Peers};
-
 use zepto_store::{Extent, ReadError};
 
-/// Time for which a deletion waits for a partition to become ready, as after a failover.
-const HINDERED_MAX: Duration = Duration::from_secs(3);
-/// Time that a deletion waits for the repair of the next partition that is too damaged to count.
-const REPAIRED_WITHIN: Duration = Duration::from_secs(20);
+/// The time at which a deletion begins, by the clock of its controller.
+const BEGIN: Nanos = Nanos(0);
 
 /// Counts the selected ticks, and deletes them unless the request is dry.
 pub(crate) async fn delete(
@@ -42,17 +37,12 @@ pub(crate) async fn delete(
     request: DeleteRequest,
     until: Instant,
 ) -> Result<Response, HandlerError> {
-    let log = &joined.log;
-    let state = joined.log.state();
-    catch_up(log, left(until)).await?;
-    if !state.version().can_delete() {
-        return Ok(Response::Version { cluster: state.version(), program: Version::NEWEST });
-    }
+    catch_up(&joined.log, left(until)).await?;
     let Some(selector) = selector(joined, &request)? else {
         return Ok(Response::Deleted(Deleted::default()));
     };
-    let deleted = selected(joined, peers, &selector, |_| !request.is_dry, &plain_entry, until);
-    Ok(Response::Deleted(deleted.await?))
+    let mode = if request.is_dry { Mode::Count } else { Mode::Delete };
+    Ok(Response::Deleted(selected(joined, peers, selector, mode, &plain_entry, until).await?))
 }
 
 /// Makes the entry of the log for a deletion.
@@ -62,32 +52,18 @@ fn plain_entry(deletion: Deletion) -> Command {
     Command::Delete(Box::new(deletion))
 }
 
-/// Counts the selected ticks, and deletes them if `should_delete` accepts their number.
+/// Counts the selected ticks, and deletes them if the mode says so.
 pub(crate) async fn selected(
     joined: &Joined,
     peers: &Peers,
-    selector: &Selector,
-    should_delete: impl Fn(u64) -> bool,
+    selector: Selector,
+    mode: Mode,
     entry: Entry<'_>,
     until: Instant,
 ) -> Result<Deleted, HandlerError> {
-    loop {
-        let seen = joined.log.state().index();
-        let cuts = collect_cuts(joined, peers, seen, selector, until).await?;
-        let ticks = cuts.iter().map(|cut| cut.selected.ticks).sum();
-        let deleted = Deleted { ticks, symbols: cuts.iter().map(|cut| cut.selected.symbols).sum() };
-        if !should_delete(ticks) {
-            return Ok(deleted);
-        }
-        // Other copies, journals and snapshots may have ticks that the owner no longer has.
-        let cut = cuts.iter().filter(|cut| cut.end > 1);
-        let cut = cut.map(|cut| (cut.partition, cut.end)).collect();
-        let deletion = Deletion { selector: selector.clone(), cut, seen, ticks };
-        // If the cut no longer holds, a node has failed meanwhile: try again.
-        if decide(joined, peers, deletion, entry, until).await?.is_ok() {
-            return Ok(deleted);
-        }
-    }
+    let view = joined.log.state().view();
+    let deleting = Deleting::selected(BEGIN, &view, selector, mode, BEGIN.after(left(until)));
+    lead(joined, peers, deleting, entry, until).await
 }
 
 /// Deletes the ticks below the cut of a client.
@@ -97,49 +73,84 @@ pub(crate) async fn below(
     deletion: Deletion,
     until: Instant,
 ) -> Result<Response, HandlerError> {
-    let state = joined.log.state();
-    let begun = Instant::now();
     catch_up(&joined.log, left(until)).await?;
-    if !state.version().can_correct() {
-        return Ok(Response::Version { cluster: state.version(), program: Version::NEWEST });
-    }
-    let hindrance = |partition| state.view().placement().hinders_deletion(partition);
-    while begun.elapsed() < HINDERED_MAX && deletion.cut.iter().any(|it| hindrance(it.0).is_some())
-    {
-        sleep(AGAIN_AFTER).await;
-    }
-    let Err(partition) = decide(joined, peers, deletion, &plain_entry, until).await? else {
-        return Ok(Response::Deleted(Deleted::default()));
-    };
-    let changed = || format!("partition {partition} has begun again meanwhile; try again");
-    let why = hindrance(partition).unwrap_or_else(changed);
-    Err(refused(Refusal::Offline, &format!("no ticks are deleted: {why}")))
+    let deleting = Deleting::below(BEGIN, deletion);
+    Ok(Response::Deleted(lead(joined, peers, deleting, &plain_entry, until).await?))
 }
 
-/// Syncs the journals, proposes the deletion, and waits for all members. The inner error is a
-/// partition whose cut no longer holds.
-async fn decide(
+/// Carries out the effects of a controller that was made at [`BEGIN`], until it ends.
+async fn lead(
     joined: &Joined,
     peers: &Peers,
-    deletion: Deletion,
+    mut deleting: Deleting,
     entry: Entry<'_>,
     until: Instant,
-) -> Result<Result<(), PartitionId>, HandlerError> {
-    let ticks = in_words(deletion.ticks);
-    sync::members(joined, peers, deletion.seen, until).await?;
-    let index = match joined.log.propose(entry(deletion), left(until)).await {
-        Outcome::Refused { why: Reason::Topology(Refused::Changed { partition, .. }), .. } => {
-            return Ok(Err(partition));
-        }
-        outcome => committed(outcome)?,
+) -> Result<Deleted, HandlerError> {
+    let begun = Instant::now();
+    let mut event = Event::Look;
+    loop {
+        let view = joined.log.state().view();
+        event = match deleting.step(BEGIN.after(begun.elapsed()), &view, event) {
+            Effect::Pause => {
+                sleep(PAUSE).await;
+                Event::Look
+            }
+            Effect::Ask(question) => Event::Answered(ask(peers, &view, question, until).await),
+            Effect::Sync(index) => {
+                let synced = sync::members(joined, peers, index, until).await;
+                synced.map_or_else(Event::Failed, |()| Event::Synced)
+            }
+            Effect::Propose(deletion) => {
+                match joined.log.propose(entry(deletion), left(until)).await {
+                    Outcome::Refused {
+                        why: Reason::Topology(Refused::Changed { partition, .. }),
+                        ..
+                    } => Event::Changed(partition),
+                    outcome => committed(outcome).map_or_else(Event::Failed, Event::Committed),
+                }
+            }
+            Effect::End(Ok(Count { ticks, symbols })) => return Ok(Deleted { ticks, symbols }),
+            Effect::End(Err(failure)) => return Err(error_of(failure)),
+        };
+    }
+}
+
+/// Asks owners for their cuts.
+async fn ask(peers: &Peers, view: &View, question: Question, until: Instant) -> Vec<Answer> {
+    let Question { owners, index, selector, partitions } = question;
+    let request = Request::Cut(CutRequest { index, selector, partitions });
+    let cut = |PartitionCut { partition, end, selected: Deleted { ticks, symbols } }| Cut {
+        partition,
+        end,
+        selected: Count { ticks, symbols },
     };
-    match sync::members(joined, peers, index, until).await {
-        Ok(()) => Ok(Ok(())),
-        Err(HandlerError::Refused(_, why) | HandlerError::Unknown(why)) => {
-            Err(HandlerError::Unknown(format!(
-                "the deletion of {ticks} is decided, and not every node has confirmed it ({why}); \
-                 each one carries it out as soon as it can"
-            )))
+    let ask = async |owner: &Member| match ask_living(peers, &owner.address, &request, left(until))
+        .await
+    {
+        Ok(Response::Cut(told)) => Answer::Cuts(told.into_iter().map(cut).collect()),
+        Ok(_) => Answer::Cuts(Vec::new()),
+        Err(error @ AskError::Refused { reason: Refusal::Offline, .. }) => {
+            Answer::Damaged(of_member(&owner.name, &error))
+        }
+        Err(error) => Answer::Failed(of_member(&owner.name, &error)),
+    };
+    join_all(owners.iter().filter_map(|owner| view.placement().member(*owner)).map(ask)).await
+}
+
+/// The error for the caller of a deletion that has failed.
+fn error_of(failure: Failure<HandlerError>) -> HandlerError {
+    let nothing = |reason, why| refused(reason, &format!("no ticks are deleted: {why}"));
+    match failure {
+        Failure::Hindered(why) => nothing(Refusal::Offline, why),
+        Failure::Late(why) => nothing(Refusal::NotReady, why),
+        Failure::Undecided(error) => error,
+        Failure::Unconfirmed { ticks, cause } => {
+            let (HandlerError::Refused(_, why) | HandlerError::Unknown(why)) = cause;
+            HandlerError::Unknown(format!(
+                "the deletion of {} is decided, and not every node has confirmed it ({why}); \
+                 each one carries it out as soon as it can",
+                in_words(ticks)
+            ))
         }
     }
 }
@@ -183,68 +194,6 @@ fn selector(joined: &Joined, request: &DeleteRequest) -> Result<Option<Selector>
     let table = request.table;
     let first_ns = request.range.from_ns;
     Ok(request.range.last_ns().map(|last_ns| Selector::new(table, symbols, first_ns..=last_ns)))
-}
-
-/// Asks the owners until each partition that may have selected ticks has a cut.
-async fn collect_cuts(
-    joined: &Joined,
-    peers: &Peers,
-    index: u64,
-    selector: &Selector,
-    until: Instant,
-) -> Result<Vec<PartitionCut>, HandlerError> {
-    let state = joined.log.state();
-    let begun = Instant::now();
-    let view = state.view();
-    let mut missing: Partitions = match &selector.symbols {
-        Some(ids) => ids.iter().map(|symbol| view.partition(selector.table, *symbol)).collect(),
-        None => Partitions::all(view.partitions() as u32),
-    };
-    let mut cuts = BTreeMap::new();
-    let mut grown = begun;
-    loop {
-        let view = state.view();
-        let placement = view.placement();
-        let mut why = missing.iter().find_map(|partition| placement.hinders_deletion(partition));
-        if let Some(why) = why.as_ref().filter(|_| begun.elapsed() >= HINDERED_MAX) {
-            return Err(refused(Refusal::Offline, &format!("no ticks are deleted: {why}")));
-        }
-        let owners = missing.iter().filter_map(|partition| Some(view.owner(partition)?.id));
-        let owners: BTreeSet<NodeId> = owners.filter(|_| why.is_none()).collect();
-        let selector = selector.clone();
-        let partitions = missing.clone();
-        let request = Request::Cut(CutRequest { index, selector, partitions });
-        let ask = async |owner: &Member| {
-            let answer = ask_living(peers, &owner.address, &request, left(until)).await;
-            answer.map_err(|error| (of_member(&owner.name, &error), error))
-        };
-        let owners = owners.iter().filter_map(|owner| placement.member(*owner));
-        let patience = if placement.copies > 1 { REPAIRED_WITHIN } else { HINDERED_MAX };
-        for answer in join_all(owners.map(ask)).await {
-            match answer {
-                Ok(Response::Cut(told)) if !told.is_empty() => {
-                    cuts.extend(told.iter().map(|cut| (cut.partition, *cut)));
-                    grown = Instant::now();
-                }
-                Ok(_) => {}
-                Err((why, AskError::Refused { reason: Refusal::Offline, .. }))
-                    if grown.elapsed() >= patience =>
-                {
-                    return Err(refused(Refusal::Offline, &format!("no ticks are deleted: {why}")));
-                }
-                Err((text, _)) => why = Some(text),
-            }
-        }
-        missing = missing.iter().filter(|partition| !cuts.contains_key(partition)).collect();
-        if missing.is_empty() {
-            return Ok(cuts.into_values().collect());
-        }
-        if left(until) <= AGAIN_AFTER {
-            let why = why.unwrap_or_else(|| "partitions are moving; try again".into());
-            return Err(refused(Refusal::NotReady, &format!("no ticks are deleted: {why}")));
-        }
-        sleep(AGAIN_AFTER).await;
-    }
 }
 
 /// An owner's part: the cuts of its partitions among those that are asked for. It reads all, so

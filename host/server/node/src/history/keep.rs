@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
+use zepto_cluster::controllers::deletion::Mode;
 use zepto_cluster::topology::Member;
 use zepto_cluster::topology::history::{HistoryStep, Keep, agreed_time};
 use zepto_control::ControlLog;
@@ -128,9 +129,8 @@ impl History {
         {
             let selector = Selector::new(table, None, 0..=last_ns);
             // Skip a deletion of no ticks, because every deletion interrupts scans.
-            let should_delete = |ticks| !is_dry && ticks > 0;
-            let deleted =
-                delete::selected(&self.joined, peers, &selector, should_delete, &entry, until);
+            let mode = if is_dry { Mode::Count } else { Mode::DeleteIfAny };
+            let deleted = delete::selected(&self.joined, peers, selector, mode, &entry, until);
             let ticks = deleted.await?.ticks;
             swept.extend((ticks > 0).then_some(OldTicks { table, before_ns: last_ns + 1, ticks }));
         }
