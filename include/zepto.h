@@ -1905,7 +1905,7 @@ zepto_status zepto_tick_set_sale(struct zepto_tick *trade,
 
 // Tells whether ticks of a series were lost, or are still returning from snapshots. With an empty
 // symbol, it tells this about all series. Only `table`, `symbol` and `timeout_ns` of the query
-// count. Fails with `ZEPTO_E_UNSUPPORTED` if the node runs an older program. Since 1.4.
+// count. Since 1.4.
 // [any thread] [not callback-safe]
 //
 // Requirements:

@@ -12,8 +12,16 @@ const CODE_LINES_MAX: usize = 600;
 /// A rule: what is wrong with a Rust file, as (line, text).
 type Rule = fn(&File) -> Vec<(usize, String)>;
 
-const RULES: &[Rule] =
-    &[module_doc, columns, unfinished, silent_ignore, code_lines, public_maximum, silent_lift];
+const RULES: &[Rule] = &[
+    module_doc,
+    columns,
+    unfinished,
+    silent_ignore,
+    code_lines,
+    public_maximum,
+    silent_lift,
+    earlier_versions,
+];
 
 fn lines(file: &File) -> impl Iterator<Item = (usize, &str)> + Clone {
     file.text.lines().enumerate().map(|(index, line)| (index + 1, line))
@@ -67,10 +75,23 @@ fn public_maximum(file: &File) -> Vec<(usize, String)> {
     }
     let public = lines(file).filter(|(_, line)| {
         let name = line.strip_prefix("pub const ").and_then(|rest| rest.split(':').next());
-        // Of a protocol, the newest version that is spoken; no maximum of anything.
-        name.is_some_and(|name| name.ends_with("_MAX") && name != "PROTOCOL_MAX")
+        name.is_some_and(|name| name.ends_with("_MAX"))
     });
     public.map(|(line, _)| (line, "every public maximum stands in limits.rs".into())).collect()
+}
+
+/// Running nodes are at one cluster version, so only the replay of a stored log meets earlier ones.
+fn earlier_versions(file: &File) -> Vec<(usize, String)> {
+    let replaying = [
+        "host/cluster/src/replay/",
+        "host/cluster/src/topology/",
+        "host/server/control/src/raft/snapshot/",
+    ];
+    if file.is_test() || replaying.iter().any(|folder| file.path.starts_with(folder)) {
+        return Vec::new();
+    }
+    let found = lines(file).filter(|(_, line)| line.contains("EarlierVersions"));
+    found.map(|(line, _)| (line, "only the replay of a log asks for its version".into())).collect()
 }
 
 fn silent_lift(file: &File) -> Vec<(usize, String)> {
@@ -134,6 +155,7 @@ fn each_rule_finds_what_it_forbids() {
     assert_eq!(found(code_lines, &format!("#[cfg(test)]\n{}", "a;\n".repeat(601))), 0);
     assert_eq!(found(code_lines, &"// a\n".repeat(601)), 0);
     assert_eq!(found(public_maximum, "pub const A_MAX: u8 = 1;\nconst B_MAX: u8 = 1;\n"), 1);
+    assert_eq!(found(earlier_versions, "use zepto_cluster::replay::EarlierVersions;\n"), 1);
     let lifts =
         "#[allow(dead_code)]\n#[expect(\n    dead_code,\n    reason = \"x\"\n)]\n#[expect(a)]\n";
     assert_eq!(found(silent_lift, lifts), 2);

@@ -1,5 +1,4 @@
-//! How a copy asks another one for ticks, and the answer. Only since
-//! [`CHUNKS`](crate::version::Version::CHUNKS).
+//! How a copy asks another one for ticks, and the answer.
 
 use crate::slot::Expired;
 use serde::{Deserialize, Serialize};

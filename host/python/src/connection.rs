@@ -15,9 +15,8 @@ use zepto_arrow::{LateTimes, answers};
 use zepto_client::query;
 use zepto_client::scan::{self, ColumnSet};
 use zepto_client::tables::{Fields, TableName, TableRef};
-use zepto_client::{Client, ClientError, ClientOptions, ClusterSecret, admin, if_supported};
+use zepto_client::{Client, ClientError, ClientOptions, ClusterSecret, admin};
 use zepto_console::feed::SpareProducer;
-use zepto_core::version::Version;
 
 /// The timeout of a user who gives none.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);

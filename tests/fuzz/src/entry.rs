@@ -64,7 +64,7 @@ pub(crate) fn formed() -> Topology {
 fn returning() -> Topology {
     let mut topology = formed();
     topology.apply(6, 0, &Command::Intern { names: vec!["A".into()] });
-    topology.apply(7, 0, &Command::Upgrade { version: Version::RETURNS });
+    topology.apply(7, 0, &Command::Upgrade { version: Version::NEWEST });
     topology.apply(8, 0, &assign(6, "0-7"));
     assert_eq!(topology.placement.auto_restores.parts.len(), 1);
     topology

@@ -259,6 +259,7 @@ fn responses() -> Vec<Response> {
     let mut responses = vec![
         Response::Pong { node, incarnation },
         Response::Placement { placement: Box::new(placement()), symbols: 9 },
+        Response::Placement { placement: Box::new(moving_what_nobody_owns()), symbols: 9 },
         Response::Placement {
             placement: Box::new(crate::entry::restarted().placement),
             symbols: 9,
@@ -300,6 +301,16 @@ fn placement() -> zepto_cluster::topology::Placement {
     let mut topology: Topology = crate::entry::formed();
     topology.placement.members.truncate(2);
     topology.placement
+}
+
+/// A placement that the check has to refuse, although it has no first copy to skip.
+fn moving_what_nobody_owns() -> zepto_cluster::topology::Placement {
+    let mut placement = placement();
+    let assignment = &mut placement.assignments[0];
+    assignment.copies.fill(NodeId(0));
+    assignment.filling.fill(NodeId(0));
+    assignment.target = NodeId(1);
+    placement
 }
 
 fn seeds() -> Vec<Vec<u8>> {

@@ -4,10 +4,8 @@ use super::{
     SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, first_rows, interrupt, journal,
     journaled, kill_all, stalled_feed, wait_checkpoint,
 };
-use crate::lanes::connect;
 use core::time::Duration;
 use rustix::process::Signal;
-use zepto_client::ClientOptions;
 use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::{Cluster, Host, LONG, SOON, Site, eventually, pause};
 
@@ -184,7 +182,6 @@ fn new_cluster_fills_no_copy_and_outlasts_kills_before_its_first_tick() {
     let mut site = Site::new(5);
     site.start([0]);
     site.until("the founder answers", |site| site.status(0));
-    let (runtime, client) = connect(ClientOptions::new([&site.nodes[0].address]));
     site.start(site.all());
     site.wait_calm();
     for node in site.all() {

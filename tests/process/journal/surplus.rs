@@ -99,6 +99,21 @@ fn ticks_are_set_aside_and_restored_once_the_partitions_have_others() {
     site.until("no problem", |site| site.status(1).filter(|it| it["problem"].is_null()));
 }
 
+/// A node wrote this file after it had lost its control log. It has nine series of 60 made rows,
+/// and one of them twice.
+#[test]
+fn series_that_was_set_aside_twice_is_restored_once() {
+    let site = Site::small(1).started();
+    site.run(0, &["table", "create", "bars", "--fields=open,high,low,close,volume:0"]).code(0);
+    let file = site.path().join("a/journal/aside-600-0-c7ae22b2a46ac7f7.parquet");
+    fs::write(&file, include_bytes!("aside-twice.parquet")).expect("a file");
+    let restored = restore(&site, "a", &[]);
+    assert_eq!((&restored["ticks"], &restored["present"]), (&540.into(), &60.into()));
+    let summary = site.run(0, &["query", "summary", "--table=bars", "--json"]).code(0).json();
+    assert_eq!(summary["total_ticks"], 540);
+    assert!(!file.exists());
+}
+
 #[test]
 fn loss_stays_on_record_and_its_ticks_return_with_the_node_that_was_given_up() {
     let mut site = one_copy(3);

@@ -8,7 +8,6 @@ use crate::plan::{MS, Plan};
 use crate::rng::Rng;
 use crate::world::World;
 use zepto_cluster::topology::history::HistoryStep;
-use zepto_core::version::Version;
 use zepto_journal::Grain;
 use zepto_shard::ShardCommand;
 
@@ -37,8 +36,6 @@ impl Plan {
     pub(crate) fn draw_history(rng: &mut Rng) -> Self {
         let mut plan = Self::draw(*rng.pick(FOCUSES), rng);
         plan.add_journals(rng);
-        plan.version =
-            if plan.step_ns.is_multiple_of(5) { Version::HISTORY } else { Version::NEWEST };
         let ticks: u64 = plan.producers.iter().map(|producer| producer.ticks).sum();
         if let Some(journals) = &mut plan.journals {
             journals.history_ns = Some(rng.below(plan.heal_ns) * u64::from(rng.chance(300_000)));
@@ -53,7 +50,7 @@ impl Plan {
     /// Draws such a plan with three copies, whose replicas differ when their owner crashes.
     pub(crate) fn draw_rewinds(rng: &mut Rng) -> Self {
         let mut plan = Self::draw_history(rng);
-        while plan.copies != 3 || !plan.version.can_rewind() {
+        while plan.copies != 3 {
             plan = Self::draw_history(rng);
         }
         let mut at = MS;

@@ -55,7 +55,6 @@ impl World {
             reserve: RESERVE_BYTES,
             history_bytes_max: u64::MAX,
             scrub_bytes_per_s: 16 << 20,
-            format: self.journal_plan().format(self.now()),
             grain: self.journal_plan().grain,
             names: Arc::new(|symbol| symbol.to_string()),
         }
@@ -139,7 +138,7 @@ impl World {
             levels.survival.found(copy.partition, ticks.into_iter());
         }
         let holed = all.iter().flat_map(|parts| parts.recorder.holed(&parts.producers)).collect();
-        let offer = JournalStep::offering(id, setup.incarnation, offer, holed, self.log.version());
+        let offer = JournalStep::offering(id, setup.incarnation, offer, holed);
         starting.opened = Some((journal, all));
         starting.offer = found.cluster().map(|_| offer);
         Ok(())

@@ -202,7 +202,6 @@ impl World {
             stop: Some(plan.ends),
             partitions: rows.keys().copied().collect(),
             of: view.partitions() as u32,
-            feeds: Vec::new(),
         };
         let ticks = rows.values().map(|rows| rows.len() as u64).sum();
         let writer = Some(plan.writer);

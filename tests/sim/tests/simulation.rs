@@ -24,7 +24,7 @@ fn check_schedules(focus: Focus) {
     // These schedules have ten times the ticks.
     let part = if focus == Focus::Space { 4 } else { 1 };
     let seeds = first..first + setting("ZEPTO_SIM_SCHEDULES", 120).div_ceil(part);
-    // No journal: such clusters exist, also with older programs. And only there do the oracles see
+    // No journal: such clusters exist. And only there do the oracles see
     // the view under which a replica takes a tick.
     let schedules = seeds.map(|seed| Schedule { focus, seed, has_journal: seed % 3 != 2 });
     let failures: Vec<String> = schedules.filter_map(failure_of).take(5).collect();

@@ -1,7 +1,7 @@
 //! Tells the operator what a restore does to the names of tables.
 
+use zepto_client::Client;
 use zepto_client::tables::{Table, Tables};
-use zepto_client::{Client, ClientError};
 use zepto_console::failure::Failure;
 use zepto_console::remark;
 use zepto_load::restore::tables::{Naming, NamingError};

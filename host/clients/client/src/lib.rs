@@ -68,6 +68,6 @@ pub use subscriber::{Subscriber, SubscriberOptions};
 pub use symbols::patterns::{Resolved, Star};
 pub use zepto_cluster::topology::FeedPosition;
 pub use zepto_core::{Kind, Refusal, Tick};
-pub use zepto_protocol::lane::{open_lane, open_rpc_lane, watch_peer};
+pub use zepto_protocol::lane::{open_lane, open_rpc_lane};
 pub use zepto_protocol::{AskError as ClientError, ask, ask_once, host, real, unexpected};
 pub use zepto_rpc::{ClusterSecret, SecretError};

@@ -11,9 +11,9 @@ use crate::overlap::{Names, OverlapError};
 use zepto_client::blocking::Blocking;
 use zepto_client::message::{KnownDeletions, Operation};
 use zepto_client::sending::{Gauges, STALLED_AFTER, SendError, Sending};
-use zepto_client::{Client, ClientError, FeedPosition, ProducerOptions, Refusal};
+use zepto_client::{Client, ClientError, ProducerOptions, Refusal};
+use zepto_core::Tick;
 use zepto_core::limits::INTERN_BATCH_MAX;
-use zepto_core::{ProducerId, Tick};
 
 /// Once a batch has this many ticks, it is sent at the end of the current series.
 const BATCH_TICKS: usize = 1 << 19;
@@ -170,7 +170,11 @@ impl<'a> Merge<'a> {
         Ok(())
     }
 
-    fn send_batch(&mut self) -> Result<(), MergeError> {
+    /// Sends the ticks that were added. Equal ticks that are added later then count as present.
+    ///
+    /// # Errors
+    /// Ticks are not in the cluster.
+    pub fn send_batch(&mut self) -> Result<(), MergeError> {
         let names = core::mem::take(&mut self.names);
         let ticks = core::mem::take(&mut self.ticks);
         if ticks.is_empty() {

@@ -8,7 +8,7 @@
 use crate::inputs::Rows;
 use crate::overlap::record::{self, Mark};
 use crate::overlap::{Gate, Overlap};
-use crate::start::{self, POSITIONS_WITHIN, Start, StartError};
+use crate::start::{self, Start, StartError};
 use crate::survey::{Reading, Survey, despite_deletions};
 use core::ops::RangeInclusive;
 use core::time::Duration;
@@ -85,13 +85,18 @@ impl<'a> Route<'a> {
     /// No row can be sent.
     pub fn find(cluster: Blocking<'a>, rows: Rows, choices: &Choices) -> Result<Self, StartError> {
         if let (Rows::Remembered(file), 0) = (&rows, choices.skip_rows) {
-            let start = cluster.wait(start::find(
-                cluster.client,
-                &**file,
-                &choices.options,
-                choices.table,
-                choices.again,
-            ));
+            let Choices { options, table, again, .. } = choices;
+            let start =
+                start::kept_positions(cluster).map_err(StartError::Positions).and_then(|kept| {
+                    cluster.wait(start::find(
+                        cluster.client,
+                        kept,
+                        &**file,
+                        options,
+                        *table,
+                        *again,
+                    ))
+                });
             return match start
                 .and_then(|start| Planner::new(cluster, &**file, choices, start).route())
             {
@@ -330,7 +335,7 @@ impl<'a, 'b> Planner<'a, 'b> {
     /// The stored rows that have led to a comparison may be those of a command that has just begun
     /// to append the file. It holds no lease, so both would send the other rows.
     fn check_none_appends(&self) -> Result<(), StartError> {
-        let kept = self.cluster.persist(|| self.cluster.client.feed_positions(POSITIONS_WITHIN))?;
+        let kept = start::kept_positions(self.cluster)?;
         let own = self.new_feed();
         let appends = |other| self.start.known.is_rival(&own, other) && !record::is_record(other);
         if kept.iter().any(appends) { Err(StartError::Overtaken) } else { Ok(()) }

@@ -4,13 +4,19 @@ use crate::overlap::OverlapError;
 use crate::overlap::record::{Mark, is_record};
 use crate::path_tag::PathTag;
 use core::time::Duration;
+use zepto_client::blocking::Blocking;
 use zepto_client::sending::KnownPositions;
 use zepto_client::{Client, ClientError, FeedPosition};
 use zepto_core::limits::FEED_POSITIONS_MAX;
 use zepto_feed::{Direction, FeedError, Flag, Options, Origin, Position, Rules};
 
-/// Time for the control log to tell the positions of feeds.
-pub(crate) const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
+/// Time for one attempt of the control log to tell the positions of feeds.
+const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
+
+/// The positions that the cluster keeps. The question outlasts a failover.
+pub(crate) fn kept_positions(cluster: Blocking<'_>) -> Result<Vec<FeedPosition>, ClientError> {
+    cluster.persist(|| cluster.client.feed_positions(POSITIONS_WITHIN))
+}
 /// Once the cluster keeps this many positions, a moved file gets no extra position for its new
 /// path. Otherwise the first files of a moved folder would evict the positions of the last files.
 const CROWDED: usize = FEED_POSITIONS_MAX / 2;
@@ -96,13 +102,13 @@ pub enum StartError {
 /// earlier releases knew no other way, and rows are known by their numbers.
 pub(crate) async fn find(
     client: &Client,
+    kept: Vec<FeedPosition>,
     file: &dyn Origin,
     options: &Options,
     table: u16,
     again: bool,
 ) -> Result<Start, StartError> {
     let client = &client.patient();
-    let kept = client.feed_positions(POSITIONS_WITHIN).await.map_err(StartError::Positions)?;
     let known = KnownPositions::new(kept);
     if options.direction.is_none() {
         let forward = crate::inputs::forward(options);

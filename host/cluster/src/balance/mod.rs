@@ -17,7 +17,7 @@ pub(crate) use detours::with_lack_of_disk;
 use crate::space::Budget;
 use crate::topology::jobs::{Jobs, PlannedMove, Role};
 use crate::topology::{
-    Assignment, AssignmentChange, Balancing, ChangeKind, Member, MemberState, Placement,
+    Assignment, AssignmentChange, Balancing, ChangeKind, MemberState, Placement,
 };
 use shares::{Givers, copy_moves, owner_moves};
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,7 +6,7 @@ use super::*;
 use crate::breakdown::{Broken, Reaction, reaction};
 use crate::controllers::jobs::{Effect, Inputs, Planner};
 use crate::departure::{Departure, departure, has_only_copy};
-use crate::topology::{Applied, Command, Topology};
+use crate::topology::{Applied, Command, Member, Topology};
 use proptest::prelude::*;
 use zepto_abi::Incarnation;
 use zepto_core::version::Version;

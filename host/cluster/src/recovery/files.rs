@@ -3,7 +3,7 @@
 //! A node deletes a snapshot by itself only if the log shows that a newer, complete one has its
 //! ticks. That a snapshot is newer proves nothing: it may have been made while ticks were missing.
 
-use crate::topology::{FeedPosition, Placement};
+use crate::topology::Placement;
 use serde::{Deserialize, Serialize};
 use zepto_abi::{NodeId, PartitionId};
 use zepto_core::defect::Defect;

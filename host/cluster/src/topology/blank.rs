@@ -134,6 +134,7 @@ impl Placement {
 mod tests {
     use crate::balance::is_balanced;
     use crate::controllers::jobs::{Effect, Inputs, Planner};
+    use crate::replay::EarlierVersions;
     use crate::topology::{Applied, Command, Event, Topology};
     use zepto_abi::{Incarnation, NodeId};
     use zepto_core::version::Version;

@@ -44,8 +44,7 @@ function list(id, rows, columns) {
 function draw({ rows, idle, ends, unknown, has_more }) {
   show(
     "clients-lack",
-    unknown.length > 0 &&
-      `The clients of ${someOf(unknown)} are missing: no answer, or an older program. `,
+    unknown.length > 0 && `The clients of ${someOf(unknown)} are missing: no answer. `,
     has_more && "There are more clients; these have the most lag, or are the busiest.",
   );
   list("producers", rows.producers, [

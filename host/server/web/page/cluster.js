@@ -66,7 +66,7 @@ function drawTotals({ nodes, rates, symbols, groups, copies }) {
   const answering = nodes.flatMap(({ figures }) => figures ?? []);
   const disks = answering.flatMap(({ disk }) => disk?.[0] ?? []);
   const rated = answering.filter(({ rate }) => rate !== null);
-  // Nodes with an older program tell neither.
+  // A node has no rate before its second answer, and no disk without a journal.
   const partly = (/** @type {unknown[]} */ { length }) =>
     length > 0 && length < answering.length && `on ${counted(length, "node")}`;
   const totals = [

@@ -26,23 +26,13 @@ use zepto_core::snapshots::{Header, Writer, Written, round};
 use zepto_core::tables::Tables;
 use zepto_core::{NodeId, PartitionId};
 
-/// The newest format of the manifest and of the files. In format 1, a missing price is 0. Only
-/// format 3 has [leftovers](Part::leftovers).
+/// The format of the manifest and of the files. Formats 1 and 2 are read as they are: both lack
+/// [leftovers](Part::leftovers), and format 1 also lacks [nulls](FileEntry::has_nulls).
 pub const FORMAT: u32 = 3;
 /// The name of the file.
 pub const FILE: &str = "manifest.json";
 /// The least time between two checks of a file that later snapshots reuse: a week.
 const CHECKED_FOR_MS: u64 = 7 * 24 * 3_600_000;
-
-/// The oldest format that has these parts, so that earlier releases restore what they can read.
-pub fn format_of(parts: &[Part]) -> u32 {
-    let of_part = |part: &Part| match part.files.iter().any(|file| file.has_nulls) {
-        _ if !part.leftovers.is_empty() => 3,
-        true => 2,
-        false => 1,
-    };
-    parts.iter().map(of_part).max().unwrap_or(1)
-}
 
 /// What belongs to a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -275,7 +265,7 @@ impl Manifest {
             parts.push(part);
         }
         Some(Self {
-            format: format_of(&parts),
+            format: FORMAT,
             name: header.name.to_owned(),
             cluster: format!("{cluster:032x}"),
             scheduled: header.is_scheduled,

@@ -276,11 +276,12 @@ fn only_partitions_that_are_new_to_a_node_are_written() {
     let mut node = Node::new();
     let first = node.of("0-5");
     let fewer = node.of("0-1,3-4");
-    assert_eq!((fewer.written_bytes, fewer.manifest.format), (0, 3));
+    assert_eq!(fewer.written_bytes, 0);
     assert_eq!(fewer.manifest.parts[0].leftovers, set("2,5"));
     let more = node.of("0-6");
     let new = node.ticks.iter().filter(|tick| partition(tick) == PartitionId(6)).count() as u64;
-    assert_eq!((more.rows(), more.manifest.format), (first.rows() + new, 1));
+    assert_eq!(more.rows(), first.rows() + new);
+    assert!(more.manifest.parts[0].leftovers.is_empty());
     assert_eq!(more.manifest.parts[0].files.len() as u64, 2 * DAYS + 1);
     assert_eq!(node.of("0-6").written_bytes, 0);
 }
@@ -333,7 +334,8 @@ fn writers_in_one_directory_reuse_the_files_of_moved_partitions() {
     let first = node.shared(&["0-3", "4-7"].map(set));
     let moved = ["0-2", "4-6", "3,7"].map(set);
     let Made { directory, manifest, written_bytes } = node.shared(&moved);
-    assert_eq!((written_bytes, manifest.format), (0, 1));
+    assert_eq!(written_bytes, 0);
+    assert!(manifest.parts.iter().all(|part| part.leftovers.is_empty()));
     assert!(manifest.spare().is_empty() && !directory.join("ballots").exists());
     assert_eq!(node.shared(&moved).written_bytes, 0);
 

@@ -3,7 +3,6 @@
 use core::time::Duration;
 
 use serde_json::json;
-use zepto_client::ClientError;
 use zepto_client::message::{JobReport, JobsReport, Outlook, Waiting};
 use zepto_cluster::forecast::Forecast;
 use zepto_cluster::topology::Balancing;

@@ -12,15 +12,17 @@ pub(super) fn problems(all: &[MemberNotices]) -> Vec<Problem> {
     let mut nodes_with = BTreeMap::<&str, Vec<&str>>::new();
     for MemberNotices { node, notices } in all {
         let errors = match notices {
-            Ok(Notices { access: Some(files), .. }) => {
-                let (other, digest) = *first.get_or_insert((node, &files.digest));
-                if *digest != files.digest {
+            Ok(Notices { access, .. }) => {
+                // A node without an access file differs from one that has one.
+                let own = access.as_ref().and_then(|files| files.digest.as_ref());
+                let (other, digest) = *first.get_or_insert((node, own));
+                if digest != own {
                     differ = Some(format!("nodes {other} and {node} differ in their access files"));
                 }
-                &files.problems[..]
+                access.as_ref().map_or(&[][..], |files| &files.problems)
             }
             Err(ClientError::Denied(why)) => core::slice::from_ref(why),
-            _ => continue,
+            Err(_) => continue,
         };
         errors.iter().for_each(|why| nodes_with.entry(why).or_default().push(node));
     }

@@ -1,6 +1,6 @@
 //! How safe a tick is once it is acknowledged, and how to wait for the disks afterwards.
 
-use crate::connection::ask::{TRY_PAUSES, answer, if_supported};
+use crate::connection::ask::{TRY_PAUSES, answer};
 use crate::message::{LanePurpose, Request, Response, Role};
 use crate::{Client, ClientError, ProducerOptions, Refusal, TickProducer};
 use core::time::Duration;

@@ -9,7 +9,6 @@ use core::time::Duration;
 use tokio::time::{Instant, sleep};
 use zepto_cluster::topology::Placement;
 use zepto_cluster::topology::writers::{NamedWriter, Scope, WriterStep};
-use zepto_core::Epoch;
 
 /// Time after which a position that is not kept yet causes a warning.
 const WARN_AFTER: Duration = Duration::from_secs(60);

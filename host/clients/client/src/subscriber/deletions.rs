@@ -2,7 +2,7 @@
 //! fetches new deletions whenever the view changes.
 
 use super::Event;
-use crate::connection::ask::{TRY_PAUSES, answer, if_supported};
+use crate::connection::ask::{TRY_PAUSES, answer};
 use crate::market::BookKind;
 use crate::message::{Request, Response};
 use crate::query::KindSet;

@@ -12,9 +12,7 @@ use zepto_client::blocking::Blocking;
 use zepto_client::message::Role;
 use zepto_client::sending::{STALLED_AFTER, SendError, Sending};
 use zepto_client::{ClientError, Durability, ProducerOptions};
-use zepto_core::sale::limits_of;
 use zepto_core::symbols::for_cluster;
-use zepto_core::version::Version;
 use zepto_core::{Kind, Tick};
 use zepto_market::word::{self, mark};
 

@@ -22,11 +22,9 @@ use std::sync::Arc;
 use zepto_client::blocking::Blocking;
 use zepto_client::scan::{Cut, Selection};
 use zepto_client::sending::{KnownPositions, STALLED_AFTER, SendError, Sending};
-use zepto_client::{Client, ClientError, FeedPosition};
+use zepto_client::{ClientError, FeedPosition};
 use zepto_cluster::view::View;
 use zepto_core::Tick;
-use zepto_core::sale::limits_of;
-use zepto_core::version::Version;
 use zepto_feed::Position;
 use zepto_rows::TickCount;
 

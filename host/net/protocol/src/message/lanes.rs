@@ -18,17 +18,6 @@ pub struct LaneRequest {
     pub purpose: LanePurpose,
 }
 
-/// The sending end of a lane, offered to the receiver.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LaneOffer {
-    /// The lane.
-    pub lane: LaneRequest,
-    /// A new random number that identifies the lane.
-    pub nonce: u128,
-    /// Address of the sender's memory.
-    pub address: Vec<u8>,
-}
-
 /// What a lane is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LanePurpose {

@@ -51,7 +51,8 @@ pub(crate) enum SnapshotError {
     Malformed(String),
 }
 
-/// Encodes a topology.
+/// Encodes a topology in one piece: what [`join`] makes of the parts in the file.
+#[cfg(test)]
 pub(crate) fn encode(topology: &Topology) -> Result<Vec<u8>, SnapshotError> {
     let mut bytes = vec![0; HEAD];
     bytes[0] = FORMAT;

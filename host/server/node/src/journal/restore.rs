@@ -2,6 +2,9 @@
 
 use super::error::OfflineError;
 use super::offline::{OfflineJournal, OfflineReport, Replayed};
+use std::collections::HashSet;
+use zepto_core::Tick;
+use zepto_core::fetch::SeriesKey;
 use zepto_journal::{AsideFile, Disk, Source};
 use zepto_load::merge::{Merge, Merged};
 use zepto_store::reading::Part;
@@ -16,6 +19,27 @@ pub struct RestoreScope {
     /// Whether symbols whose names are lost are sent as `#ID`. The cluster may have their ticks
     /// under the true names, and no comparison would find them.
     pub has_unnamed: bool,
+}
+
+/// Tells the copies of a series in a file `aside-*` apart. A node that has lost a partition twice in
+/// a moment, or has asked two holders for it, has written both copies to one file.
+#[derive(Default)]
+struct Copies {
+    series: SeriesKey,
+    sequences: HashSet<u64>,
+}
+
+impl Copies {
+    /// Whether this tick is of a further copy of its series: no copy has a sequence twice.
+    fn begins_another(&mut self, tick: &Tick) -> bool {
+        let series = (tick.table, tick.symbol);
+        let is_repeated = series == self.series && self.sequences.contains(&tick.sequence);
+        if is_repeated || series != self.series {
+            *self = Self { series, ..Self::default() };
+        }
+        self.sequences.insert(tick.sequence);
+        is_repeated
+    }
 }
 
 impl OfflineJournal {
@@ -38,7 +62,15 @@ impl OfflineJournal {
             merge.begin_source(Some(file.deleted).filter(|index| is_own && *index > 0));
             let left_out_before = report.left_out;
             let mut sent = Ok(());
+            let mut copies = Copies::default();
             let read = file.read(&*self.folder, |name, tick| {
+                // Each copy is compared with the cluster by itself, or their ticks would add up.
+                if copies.begins_another(&tick)
+                    && let Err(error) = merge.send_batch()
+                {
+                    sent = Err(error);
+                    return false;
+                }
                 sent = match name {
                     "" if has_unnamed => merge.push(&report.name_by_id(tick.symbol), tick),
                     "" => {

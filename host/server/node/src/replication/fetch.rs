@@ -105,8 +105,7 @@ async fn request(
         match ask(peers, &member.address, &Request::Fetch(fetch), Duration::from_millis(FETCH_MS))
             .await
         {
-            Ok(Response::Fetched(page)) => (page?, Vec::new()),
-            Ok(Response::FetchedWithHoles(page, holes)) => (*page, holes),
+            Ok(Response::Fetched { page, holes }) => (page?, holes),
             other => {
                 tracing::debug!(node = member.name, error = ?other.err(), "no page of ticks");
                 return Err(NoPage::Later);
@@ -124,26 +123,22 @@ async fn request(
 
 /// Answers the request of another node.
 pub(crate) async fn answer(joined: &Joined, fetch: Fetch) -> Response {
-    page_for(joined, fetch).await.unwrap_or_else(|why| Response::Fetched(Err(why)))
+    page_for(joined, fetch)
+        .await
+        .unwrap_or_else(|why| Response::Fetched { page: Err(why), holes: Vec::new() })
 }
 
 async fn page_for(joined: &Joined, fetch: Fetch) -> Result<Response, NoPage> {
     let port = port_of(&joined.shards, fetch.partition);
-    let mut draft =
+    let draft =
         port.ask(|reply| ShardCommand::Draft(fetch, reply)).await.or(Err(NoPage::Later))??;
     if draft.is_optional && joined.shards.iter().any(ShardPort::is_behind) {
         tokio::time::sleep(YIELD_FOR).await;
     }
-    if !joined.log.state().version().passes_holes() {
-        draft.holes.clear();
-    }
     let holes = draft.holes.clone();
     let page = checked(port.copier().run(|| draft.encode()).await, fetch).await?;
     port.copier().sent_bytes.fetch_add(page.chunks.len() as u64, Relaxed);
-    Ok(match holes.is_empty() {
-        true => Response::Fetched(Ok(page)),
-        false => Response::FetchedWithHoles(Box::new(page), holes),
-    })
+    Ok(Response::Fetched { page: Ok(page), holes })
 }
 
 async fn checked<T>(

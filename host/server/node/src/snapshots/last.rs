@@ -24,7 +24,7 @@ use zepto_core::{NodeId, PartitionId, ProducerId};
 use zepto_shard::{Save, ShardCommand};
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::directory;
-use zepto_snapshot::manifest::{Manifest, format_of};
+use zepto_snapshot::manifest::{FORMAT, Manifest};
 use zepto_store::HeldPartition;
 
 /// Time between two checks of the writer.
@@ -154,7 +154,7 @@ impl Snapshots {
         work.stop().await;
         let parts = vec![work.part(&self.name)];
         let manifest = Manifest {
-            format: format_of(&parts),
+            format: FORMAT,
             name,
             cluster: format!("{:032x}", self.cluster),
             scheduled: false,

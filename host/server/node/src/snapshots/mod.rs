@@ -65,7 +65,6 @@ use zepto_cluster::topology::snapshots::{Snapshot, Snapshots as Known};
 use zepto_control::ControlLog;
 use zepto_core::env::Env;
 use zepto_core::lock::Lock;
-use zepto_core::partitions::Partitions;
 use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::ask;
 use zepto_protocol::message::{Request, Response, SnapshotAnswer, SnapshotList, SnapshotRequest};

@@ -65,7 +65,7 @@ pub(super) async fn delete(
 
 /// Removes the snapshots of earlier stops whose ticks have been restored from later ones.
 pub(super) async fn after_auto_restore(snapshots: &Snapshots) {
-    let mut saved = snapshots.folder(false).await.saved;
+    let mut saved = snapshots.folder().await.saved;
     let view = snapshots.log.state().view();
     // Without a journal, every start continues from the folder, whatever the data directory has.
     if view.placement().journals.is_on() {

@@ -89,6 +89,22 @@ struct LaterNode {
     report: Value,
 }
 
+/// A JSON value whose `null` is encoded as `None`, and not as `()`.
+struct WithOptions<'a>(&'a Value);
+
+impl Serialize for WithOptions<'_> {
+    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Value::Null => to.serialize_none(),
+            Value::Array(all) => to.collect_seq(all.iter().map(WithOptions)),
+            Value::Object(all) => {
+                to.collect_map(all.iter().map(|(key, it)| (key, WithOptions(it))))
+            }
+            other => other.serialize(to),
+        }
+    }
+}
+
 #[derive(Serialize)]
 enum LaterResponse {
     Report { report: serde_bytes::ByteBuf, snapshots: SnapshotList, elapsed_ns: u64 },
@@ -108,7 +124,7 @@ impl Handler for LaterNode {
         if !matches!(Request::decode(&request), Ok(Request::Report { .. })) {
             return Ok(Response::Unsupported { why: "upgrade it".into() }.encode());
         }
-        let report = message::encode(&self.report).into();
+        let report = message::encode(&WithOptions(&self.report)).into();
         let snapshots = SnapshotList::default();
         Ok(message::encode(&LaterResponse::Report { report, snapshots, elapsed_ns: 5 }))
     }

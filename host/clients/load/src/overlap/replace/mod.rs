@@ -32,8 +32,6 @@ use zepto_client::blocking::Blocking;
 use zepto_client::message::Role;
 use zepto_client::scan::{Cut, Selection};
 use zepto_client::{ClientError, FeedPosition, admin};
-use zepto_core::limits::PRODUCERS_PER_SHARD_MAX;
-use zepto_core::version::Version;
 use zepto_core::{Epoch, Kind, Tick};
 use zepto_feed::Options;
 use zepto_snapshot::read::Ticks;

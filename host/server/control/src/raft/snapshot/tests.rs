@@ -19,7 +19,7 @@ use zepto_cluster::topology::journals::{
     Condition, IncarnationRecord, JournalStep, Offer, OfferedCopy,
 };
 use zepto_cluster::topology::strategy::{Call, Change, Choice};
-use zepto_cluster::topology::{Applied, Command};
+use zepto_cluster::topology::{Applied, Balancing, Command};
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 
 fn after(mut topology: Topology, commands: impl IntoIterator<Item = Command>) -> Topology {
