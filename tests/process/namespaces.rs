@@ -45,6 +45,9 @@ impl Net {
         // Without this, UCX would find shared memory, which two machines do not have.
         command.args(["netns", "exec", &self.namespace(name), "unshare", "--ipc"]);
         command.arg(host.get_program()).args(host.get_args());
+        if self.has_ucx {
+            command.env("UCX_TLS", "tcp");
+        }
         command
     }
 
@@ -65,7 +68,7 @@ impl Net {
         }
         let mut command = self.command(name, &arguments);
         if self.has_ucx {
-            command.args(["--transport", "ucx", "--ucx-clients"]).env("UCX_TLS", "tcp");
+            command.args(["--transport", "ucx", "--ucx-clients"]);
         }
         Host::serving(name, Process::spawn(command))
     }

@@ -43,7 +43,7 @@ impl CopyWriter<'_> {
     ///
     /// 1. the settled pages of an interrupted fill, if the new one fetches, too;
     /// 2. its own ticks below `begin.from`, if the owner lets it catch up;
-    /// 3. nothing.
+    /// 3. nothing, although its unsettled ticks stay until the owner's arrive.
     ///
     /// The caller has checked that the role is `Filling`.
     pub fn begin_fill(&mut self, lane: &LaneOrigin, begin: BeginFill) -> Result<(), Refusal> {
@@ -68,6 +68,9 @@ impl CopyWriter<'_> {
         } else if from > 1 {
             self.begin_catching_up(from)?;
             Some(from)
+        } else if self.has_only_a_tail() {
+            self.begin_catching_up(1)?;
+            Some(1)
         } else {
             self.ledger.close(partition);
             let epoch = self.ledger.epoch(partition);
@@ -83,7 +86,7 @@ impl CopyWriter<'_> {
         self.ledger.note_owner(partition, lane);
         let mut fill = IncomingCopy::new(lane.number, next, 0, unsettled);
         fill.tail = tail;
-        fill.is_offered = from > 1;
+        fill.is_offered = from > 1 || tail == Some(1);
         self.state().fetched = fetches.map_or(0, |_| tail.unwrap_or(1));
         if fetches.is_some() {
             fill.pages = Some(Pages::default());
@@ -92,6 +95,23 @@ impl CopyWriter<'_> {
         self.ledger.partitions.begin_fill(partition, fill);
         self.ledger.counters.fills_begun += 1;
         Ok(())
+    }
+
+    /// Whether the copy was kept with ticks of the owner's history, none of which is settled.
+    fn has_only_a_tail(&self) -> bool {
+        let Self { ledger, partition } = self;
+        let (state, partition) = (&ledger.partitions[*partition], *partition);
+        let Some(journal) = &ledger.journal else { return false };
+        let can_catch_up = journal.copy(partition).is_some_and(|copy| {
+            copy.settled == 1
+                && copy.base_epoch == ledger.base_epoch(partition)
+                && ledger.deletions.has_all_after(copy.deleted)
+        });
+        can_catch_up
+            && state.is_kept()
+            && state.aside.is_none()
+            && journal.holes(partition).is_empty()
+            && ledger.store.next_sequence(partition) > Some(1)
     }
 
     /// Begins to catch up: the copy keeps its ticks below `from`, which must be settled.

@@ -242,20 +242,6 @@ impl SeriesImage {
         let left = Left { first: first.max(expired_below), expired_below };
         SeriesRows { cold: Vec::new(), view: view.keep(), left }
     }
-
-    /// Passes the rows from sequence `from` on to `give`, in order.
-    ///
-    /// # Errors
-    /// The first error that `give` returns.
-    pub fn read<E>(
-        &self,
-        from: u64,
-        mut give: impl FnMut(&Tick) -> Result<(), E>,
-    ) -> Result<Left, E> {
-        let all = self.rows();
-        all.ticks(&(from..u64::MAX)).try_for_each(|tick| give(&tick))?;
-        Ok(all.left)
-    }
 }
 
 impl SeriesRows {

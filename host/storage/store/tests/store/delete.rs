@@ -135,8 +135,7 @@ fn ticks_after_a_cut_do_not_count_as_dropped() {
     store.truncate(P, 1).expect("a cut");
     let tick = append(&mut store, symbols[0], 5).expect("room");
     let series = store.image(P, false).expect("an open partition").into_series();
-    let left = series[0].read(0, |_| Ok::<_, ()>(())).expect("no error");
-    assert_eq!(left.first, tick.sequence);
+    assert_eq!(series[0].rows().left.first, tick.sequence);
 }
 
 #[test]
