@@ -235,8 +235,7 @@ impl Site {
                 None => {}
             }
             if let Some(transports) = self.ucx {
-                command.args(["--transport", "ucx"]).env("UCX_TLS", transports);
-                command.args((self.program == binary::path()).then_some("--ucx-clients"));
+                command.args(["--transport", "ucx", "--ucx-clients"]).env("UCX_TLS", transports);
             }
             // Earlier releases ignore the variable, and would refuse the flag.
             if !self.has_journal {
@@ -333,6 +332,7 @@ impl Site {
     pub fn spawn(&self, arguments: &[&str]) -> Process {
         let mut command = Command::new(&self.program);
         command.args(arguments).envs(self.key.as_ref().map(|key| (SECRET_VARIABLE, key)));
+        command.envs(self.ucx.map(|transports| ("UCX_TLS", transports)));
         Process::spawn(command)
     }
 
