@@ -78,11 +78,16 @@ pub fn is_over_ucx() -> bool {
     std::env::var_os("ZEPTO_TRANSPORT").is_some_and(|transport| transport == "ucx")
 }
 
-/// Whether a line of a node's log is an error. What UCX says about shared memory without TCP is
-/// expected, see docs/reference/ucx.md.
+/// Whether a line of a node's log is an error.
 pub fn is_error(line: &str) -> bool {
-    let lacks_tcp = || std::env::var_os("UCX_TLS").is_some_and(|transports| transports == "shm");
-    line.contains("ERROR") && !(line.contains("no peer failure handler") && lacks_tcp())
+    is_error_over(std::env::var("UCX_TLS").ok().as_deref(), line)
+}
+
+/// The same for a node with this `UCX_TLS`. What UCX says about shared memory without TCP is
+/// expected, see docs/reference/ucx.md.
+pub fn is_error_over(transports: Option<&str>, line: &str) -> bool {
+    let is_expected = transports == Some("shm") && line.contains("no peer failure handler");
+    line.contains("ERROR") && !is_expected
 }
 
 /// Gives the processes of a mount namespace a boot id that no other has, and runs the arguments.

@@ -1,5 +1,5 @@
-//! Reads postcard, the encoding of stored records and of the control log, with errors in plain words.
-//! The library's own errors print as the names of its variants, such as `Pop`.
+//! Reads postcard, the encoding of stored records and of the control log, with errors in plain
+//! words. The library's own errors print as the names of its variants, such as `Pop`.
 
 use core::convert::Infallible;
 use postcard::{DecodeError, DeserializerError, UnexpectedEnd};

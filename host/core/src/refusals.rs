@@ -1,7 +1,8 @@
 //! Counts how often ticks were refused for each reason.
 //!
-//! The counts are plain numbers, so only one thread may change them. In JSON and in messages they are
-//! a map without the reasons that never occurred. A reason of a later version counts as `Other`.
+//! The counts are plain numbers, so only one thread may change them. In JSON and in messages they
+//! are a map without the reasons that never occurred. A reason of a later version counts as
+//! `Other`.
 
 use serde::de::{MapAccess, Visitor};
 use serde::ser::SerializeMap;

@@ -65,8 +65,8 @@ impl<'a> Operator<'a> {
         site.is_apart = seed % 4 >= 2 && system::can_run_apart();
         site.program = settings.program.clone().unwrap_or(site.program);
         if settings.program.is_none() && !system::is_over_ucx() && seed.is_multiple_of(3) {
-            // UCX does not reach another machine over loopback, so it keeps them apart itself.
-            site.ucx = Some(if core::mem::take(&mut site.is_apart) { "tcp" } else { "tcp,shm" });
+            // A kill can abort the peers that use UCX's own TCP, so only `long ucx` asks for that.
+            (site.ucx, site.is_apart) = (Some("shm"), false);
         }
         let has_journal = seed % 6 != 1 && settings.has("journal");
         // No journal: these seeds have the nights in which ticks return from snapshots.
@@ -387,7 +387,9 @@ impl<'a> Operator<'a> {
                     let is_cut_off = self.has_killed_client
                         && line.contains("connection establishment for socket");
                     let has_cause = is_refused_deploy || is_rotten || is_cut_off;
-                    self.may_log_errors || has_cause || !system::is_error(line)
+                    let is_error =
+                        system::is_error(line) && system::is_error_over(self.site.ucx, line);
+                    self.may_log_errors || has_cause || !is_error
                 };
                 assert!(is_allowed, "{} has logged without a cause: {line}", node.name);
             }

@@ -45,7 +45,10 @@ pub enum MessageError {
     #[error("malformed message: {0}")]
     Malformed(&'static str),
     /// The message has something that this program does not know.
-    #[error("zepto {release} does not understand the message: {0}", release = env!("CARGO_PKG_VERSION"))]
+    #[error(
+        "zepto {release} does not understand the message: {0}",
+        release = env!("CARGO_PKG_VERSION")
+    )]
     NotUnderstood(String),
 }
 

@@ -23,6 +23,12 @@ fn ucx() -> Ucx {
     Ucx::open(&options()).expect("UCX, for these tests")
 }
 
+/// Whether the open UCX can abort when a connection of its TCP is reset during the handshake.
+fn may_abort() -> bool {
+    let version = report().expect("it is open").version;
+    version.split('.').nth(1).and_then(|it| it.parse::<u32>().ok()).expect("a version") < 24
+}
+
 /// The regions that a worker writes through mapped memory, and by message.
 fn ways(ucx: &Ucx) -> (usize, usize) {
     (ucx.regions(Way::Mapped), ucx.regions(Way::Messages))
@@ -119,7 +125,7 @@ fn ucx_maps_memory_in_either_order() {
 
 #[test]
 fn ucx_killed_writers_harm_no_peer() {
-    for lanes in ["tcp", "tcp,shm"] {
+    for lanes in ["shm", "tcp", "tcp,shm"] {
         run_isolated("writers_are_killed", lanes);
     }
 }
@@ -323,6 +329,8 @@ mod isolated {
     fn writers_are_killed() {
         const KILLS: usize = 30;
         let here = ucx();
+        let has_tcp = std::env::var("UCX_TLS").is_ok_and(|transports| transports.contains("tcp"));
+        let must_connect = has_tcp && may_abort();
         let mut before = None;
         for round in 0..KILLS {
             let mut writer = Writer::start();
@@ -330,7 +338,8 @@ mod isolated {
             // Kill some writers right after the start, others while they stream. A writer that has
             // sent more slots than the lane holds has received messages from here, so it has
             // connected.
-            take(&here, &mut rx, (round as u64 % 3) * 2 * u64::from(WRITER_SLOTS));
+            let laps = 2 * (round as u64 % 3 + u64::from(must_connect));
+            take(&here, &mut rx, laps * u64::from(WRITER_SLOTS));
             writer.kill();
             for _ in 0..1_000 {
                 here.progress();
@@ -528,9 +537,7 @@ mod isolated {
     fn tcp_is_avoided() {
         let inherited = listeners();
         let [here, there] = [(); 2].map(|()| Ucx::open(&UcxOptions::default()).expect("UCX"));
-        let report = report().expect("it is open");
-        let minor = report.version.split('.').nth(1).and_then(|it| it.parse::<u32>().ok());
-        let may_abort = minor.expect("a version") < 24;
+        let (report, may_abort) = (report().expect("it is open"), may_abort());
         assert_eq!(report.avoids_tcp, may_abort, "{report:?}");
         let opened = lane(&here, &there, spec(64));
         assert_eq!(matches!(opened, Err(LaneError::Transport(TransportError::NoRdma))), may_abort);

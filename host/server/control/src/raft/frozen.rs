@@ -1,8 +1,8 @@
 //! Messages of consensus as they travel, where openraft's own types differ.
 //!
 //! Architecture invariant: these bytes never change, because nodes of two releases share one log
-//! during a rolling upgrade. The tests also hold the bytes of the types of openraft that are sent as they
-//! are, so they fail if a later openraft changes one.
+//! during a rolling upgrade. The tests also hold the bytes of the types of openraft that are sent
+//! as they are, so they fail if a later openraft changes one.
 
 use super::types::{LogId, Types, Vote, vote_term};
 use openraft::raft::{AppendError, AppendResult, VoteRequest};

@@ -21,8 +21,8 @@ pub struct RestoreScope {
     pub has_unnamed: bool,
 }
 
-/// Tells the copies of a series in a file `aside-*` apart. A node that has lost a partition twice in
-/// a moment, or has asked two holders for it, has written both copies to one file.
+/// Tells the copies of a series in a file `aside-*` apart. A node that has lost a partition twice
+/// in a moment, or has asked two holders for it, has written both copies to one file.
 #[derive(Default)]
 struct Copies {
     series: SeriesKey,

@@ -27,7 +27,8 @@ const RAISED_WITHIN: Duration = Duration::from_secs(30);
 const PROPOSE_EVERY: Duration = Duration::from_millis(100);
 
 /// Fails if a seed or a peer of the log runs an earlier release, unless the cluster has been
-/// upgraded without that node. Call it before the node takes part in consensus or opens its journal.
+/// upgraded without that node. Call it before the node takes part in consensus or opens its
+/// journal.
 pub(super) async fn check_all_have_stopped(
     log: &Log,
     local: &Local,
