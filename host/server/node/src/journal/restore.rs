@@ -2,7 +2,7 @@
 
 use super::error::OfflineError;
 use super::offline::{OfflineJournal, OfflineReport, Replayed};
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use zepto_core::Tick;
 use zepto_core::fetch::SeriesKey;
 use zepto_journal::{AsideFile, Disk, Source};
@@ -26,7 +26,7 @@ pub struct RestoreScope {
 #[derive(Default)]
 struct Copies {
     series: SeriesKey,
-    sequences: HashSet<u64>,
+    sequences: BTreeSet<u64>,
 }
 
 impl Copies {
