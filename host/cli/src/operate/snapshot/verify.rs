@@ -81,7 +81,7 @@ fn sentence(directory: &Path, manifest: &Manifest, verified: &Verified) -> Strin
     text += &if spare.is_empty() {
         "every folder is needed to restore it\n".to_owned()
     } else {
-        format!("one of these folders may be lost: {}\n", spare.join(", "))
+        format!("a restore can do without any one of these folders: {}\n", spare.join(", "))
     };
     text
 }

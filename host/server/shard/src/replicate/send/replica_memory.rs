@@ -222,7 +222,8 @@ impl<T: Transport> SendLanes<T> {
             };
             let mut lacking = (0..).zip(&self.lanes).filter(is_concerned).peekable();
             let is_coming = match lacking.peek() {
-                Some(_) => lacking.all(|(_, lane)| lane.memory.state == State::FullForNow),
+                // A replica that has room again is asked for one waiting copy after another.
+                Some(_) => lacking.all(|(_, lane)| lane.memory.state != State::Full),
                 // The copy has not begun, so its lane is not on the route.
                 None => self.lanes.iter().all(|lane| lane.memory.state != State::Full),
             };
