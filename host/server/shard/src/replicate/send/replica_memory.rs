@@ -40,6 +40,8 @@ pub(crate) struct Room {
     refused: u32,
     /// Copies that the replica has refused.
     copies: BTreeMap<PartitionId, RefusedCopy>,
+    /// The replica had room for the last of them that it was asked for, so the next one may fit.
+    takes_copies: bool,
     /// The routes must be computed again.
     has_changed: bool,
 }
@@ -94,6 +96,11 @@ impl Room {
         self.copies.get(&partition).is_some_and(|copy| copy.stage != Stage::Sent)
     }
 
+    /// Whether a lack of room will pass: room is being made, or the waiting copies take turns.
+    fn is_room_coming(&self) -> bool {
+        self.state == State::FullForNow || (self.state == State::Free && self.takes_copies)
+    }
+
     /// Whether new ticks of a partition find no room at the replica.
     pub fn lacks_for(&self, partition: PartitionId) -> bool {
         self.is_full() || self.is_awaited_by(partition)
@@ -113,6 +120,7 @@ impl Room {
         let bytes = bytes.max(before.saturating_add(before / 4 + 1));
         let stage = Stage::Waiting(now.after(REPORT_AFTER));
         self.copies.insert(partition, RefusedCopy { bytes, stage });
+        self.takes_copies = false;
     }
 
     /// Forgets the copies that are no longer being filled.
@@ -123,7 +131,8 @@ impl Room {
     /// The replica has refused the question in this slot.
     pub fn note_refusal(&mut self, index: u64, reason: Refusal) {
         self.acknowledge(index);
-        if self.questions.pop_front_if(|(slot, _)| *slot == index).is_some() {
+        if let Some((_, copy)) = self.questions.pop_front_if(|(slot, _)| *slot == index) {
+            self.takes_copies &= copy.is_none();
             self.set(match reason {
                 Refusal::Overloaded => State::Full,
                 Refusal::NotReady => State::FullForNow,
@@ -138,6 +147,7 @@ impl Room {
             self.set(State::Free);
             if let Some(copy) = partition.and_then(|partition| self.copies.get_mut(&partition)) {
                 copy.stage = Stage::Sent;
+                self.takes_copies = true;
                 self.has_changed = true;
                 // There may be room for the next waiting copy, too.
                 self.ask_again = Nanos(0);
@@ -222,8 +232,7 @@ impl<T: Transport> SendLanes<T> {
             };
             let mut lacking = (0..).zip(&self.lanes).filter(is_concerned).peekable();
             let is_coming = match lacking.peek() {
-                // A replica that has room again is asked for one waiting copy after another.
-                Some(_) => lacking.all(|(_, lane)| lane.memory.state != State::Full),
+                Some(_) => lacking.all(|(_, lane)| lane.memory.is_room_coming()),
                 // The copy has not begun, so its lane is not on the route.
                 None => self.lanes.iter().all(|lane| lane.memory.state != State::Full),
             };
