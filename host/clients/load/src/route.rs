@@ -85,18 +85,8 @@ impl<'a> Route<'a> {
     /// No row can be sent.
     pub fn find(cluster: Blocking<'a>, rows: Rows, choices: &Choices) -> Result<Self, StartError> {
         if let (Rows::Remembered(file), 0) = (&rows, choices.skip_rows) {
-            let Choices { options, table, again, .. } = choices;
             let start =
-                start::kept_positions(cluster).map_err(StartError::Positions).and_then(|kept| {
-                    cluster.wait(start::find(
-                        cluster.client,
-                        kept,
-                        &**file,
-                        options,
-                        *table,
-                        *again,
-                    ))
-                });
+                start::find(cluster, &**file, &choices.options, choices.table, choices.again);
             return match start
                 .and_then(|start| Planner::new(cluster, &**file, choices, start).route())
             {

@@ -12,11 +12,6 @@ use zepto_feed::{Direction, FeedError, Flag, Options, Origin, Position, Rules};
 
 /// Time for one attempt of the control log to tell the positions of feeds.
 const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
-
-/// The positions that the cluster keeps. The question outlasts a failover.
-pub(crate) fn kept_positions(cluster: Blocking<'_>) -> Result<Vec<FeedPosition>, ClientError> {
-    cluster.persist(|| cluster.client.feed_positions(POSITIONS_WITHIN))
-}
 /// Once the cluster keeps this many positions, a moved file gets no extra position for its new
 /// path. Otherwise the first files of a moved folder would evict the positions of the last files.
 const CROWDED: usize = FEED_POSITIONS_MAX / 2;
@@ -96,29 +91,33 @@ pub enum StartError {
     },
 }
 
+/// The positions that the cluster keeps. The question outlasts a failover.
+pub(crate) fn kept_positions(cluster: Blocking<'_>) -> Result<Vec<FeedPosition>, ClientError> {
+    cluster.persist(|| cluster.client.feed_positions(POSITIONS_WITHIN))
+}
+
 /// Finds where the feed of a file into a table starts; with `again`, at its first row.
 ///
 /// A feed that was begun from the top of its file goes on that way, even if the file runs backward:
 /// earlier releases knew no other way, and rows are known by their numbers.
-pub(crate) async fn find(
-    client: &Client,
-    kept: Vec<FeedPosition>,
+pub(crate) fn find(
+    cluster: Blocking<'_>,
     file: &dyn Origin,
     options: &Options,
     table: u16,
     again: bool,
 ) -> Result<Start, StartError> {
-    let client = &client.patient();
-    let known = KnownPositions::new(kept);
+    let known = KnownPositions::new(kept_positions(cluster).map_err(StartError::Positions)?);
+    let client = &cluster.client.patient();
     if options.direction.is_none() {
         let forward = crate::inputs::forward(options);
-        let start = find_among(client, &known, file, &forward, table, again).await?;
+        let start = cluster.wait(find_among(client, &known, file, &forward, table, again))?;
         // An interrupted feed may have stored rows beyond its first position, too.
         if start.from.is_some() {
             return Ok(start);
         }
     }
-    find_among(client, &known, file, options, table, again).await
+    cluster.wait(find_among(client, &known, file, options, table, again))
 }
 
 async fn find_among(

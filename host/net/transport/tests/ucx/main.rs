@@ -537,7 +537,8 @@ mod isolated {
     fn tcp_is_avoided() {
         let inherited = listeners();
         let [here, there] = [(); 2].map(|()| Ucx::open(&UcxOptions::default()).expect("UCX"));
-        let (report, may_abort) = (report().expect("it is open"), may_abort());
+        let report = report().expect("it is open");
+        let may_abort = may_abort();
         assert_eq!(report.avoids_tcp, may_abort, "{report:?}");
         let opened = lane(&here, &there, spec(64));
         assert_eq!(matches!(opened, Err(LaneError::Transport(TransportError::NoRdma))), may_abort);

@@ -99,8 +99,9 @@ impl CopyWriter<'_> {
 
     /// Whether the copy was kept with ticks of the owner's history, none of which is settled.
     fn has_only_a_tail(&self) -> bool {
-        let Self { ledger, partition } = self;
-        let (state, partition) = (&ledger.partitions[*partition], *partition);
+        let ledger = &*self.ledger;
+        let partition = self.partition;
+        let state = &ledger.partitions[partition];
         let Some(journal) = &ledger.journal else { return false };
         let can_catch_up = journal.copy(partition).is_some_and(|copy| {
             copy.settled == 1
