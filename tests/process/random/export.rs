@@ -2,9 +2,11 @@
 
 use super::account::Ticks;
 use crate::access::page;
+use jiff::fmt::temporal::DateTimeParser;
 use std::collections::BTreeMap;
-use zepto_console::argument::{parse_time, parse_zone};
 use zepto_tests::harness::Site;
+
+const TIMES: DateTimeParser = DateTimeParser::new();
 
 /// Exports all ticks through a node, or tells why that has failed. Every other node merges them.
 #[track_caller]
@@ -15,15 +17,14 @@ pub fn ticks(site: &Site, node: usize) -> Result<Ticks, String> {
         return Err(ended.stderr);
     }
     let mut ticks = Ticks::new();
-    let utc = parse_zone("UTC").expect("a zone");
     for line in ended.stdout.lines().skip(1) {
         let fields: Vec<&str> = line.splitn(6, ',').collect();
         let [symbol, time, "trade", price, size, _] = fields[..] else {
             panic!("export has written {line:?}");
         };
         let whole = |text: &str| text.parse().unwrap_or_else(|_| panic!("{text} in {line:?}"));
-        let time_ns = parse_time(time).and_then(|time| time.nanoseconds(&utc));
-        let trade = (time_ns.map_err(|error| error.to_string())?, whole(price), whole(size));
+        let time = TIMES.parse_timestamp(time).unwrap_or_else(|_| panic!("{time} in {line:?}"));
+        let trade = (time.as_nanosecond() as u64, whole(price), whole(size));
         ticks.entry(symbol.into()).or_default().push(trade);
     }
     Ok(ticks)
