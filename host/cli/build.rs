@@ -1,5 +1,6 @@
 //! Lists the files of the SDK's crates, which `plugin new` writes beside a plugin in Rust. The list
-//! includes each file from its place in the repository. Also finds the commit that is built.
+//! includes each file from its place in the repository. Also finds the commit that is built, and
+//! chooses how the program is linked.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -70,8 +71,17 @@ fn set_version() {
     println!("cargo::rustc-env=BUILT_COMMIT={}", commit.unwrap_or_default());
 }
 
+/// The unoptimised program has 300,000 addresses to relocate, which doubles the time of a short
+/// command. So it gets a fixed address, unlike the program that is installed.
+fn fix_address_of_development_build() {
+    if std::env::var("PROFILE").is_ok_and(|profile| profile == "debug") {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
+}
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     set_version();
+    fix_address_of_development_build();
     let mut files = vec![PathBuf::from("LICENSE")];
     for directory in CRATES.map(Path::new) {
         println!("cargo::rerun-if-changed={TOP}/{}/src", directory.display());
