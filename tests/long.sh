@@ -1,6 +1,6 @@
 # The parts of `tests/run.sh long`, which sources this file.
 # shellcheck shell=bash
-# shellcheck disable=SC2154  # tests/steps.sh sets `target`
+# shellcheck disable=SC2154  # tests/steps.sh sets `target` and `cargo`
 
 # The tests that only parts of `long` run.
 valgrind_tests=(valgrind_finds_no_error_in_feed)
@@ -37,14 +37,14 @@ long_operator() {
 # The simulator must find every planted defect. Only this build has defects; it makes no zepto-host.
 long_defects() {
     unoptimised zepto-{chunk,client,cluster,core,journal,protocol,rpc,shard,sim,snapshot,store,transport}
-    step defects cargo test --workspace --features zepto-sim/defects --locked "${options[@]}" \
+    step defects cargo test "${cargo[@]}" --workspace --features zepto-sim/defects "${options[@]}" \
         --test simulation every_planted_defect_is_caught -- --nocapture
 }
 
 # Loom tests all interleavings of the two ends of a mailbox.
 long_loom() {
     unoptimised zepto-core
-    step loom env RUSTFLAGS="--cfg loom" cargo test -p zepto-transport --locked \
+    step loom env RUSTFLAGS="--cfg loom" cargo test "${cargo[@]}" -p zepto-transport \
         --target-dir "$target/loom" "${options[@]}" --lib loom_
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs checks and tests, also from a fresh clone. It shares the build of `cargo run`.
+# Runs checks and tests on the build of `cargo run`, or with ZEPTO_PROFILE=test on the incremental one.
 #   tests/run.sh                tests/tidy, and a test of every promise (tests/promises.txt)
 #   tests/run.sh lint           format, ShellCheck, tests/tidy, the dependencies and Clippy
 #   tests/run.sh rest           packages, Python, the web page and all other tests
@@ -20,6 +20,7 @@ source tests/long.sh
 export CARGO_TERM_COLOR=never
 # Otherwise PyO3 looks for a Python, and is compiled again whenever PATH changes.
 export PYO3_NO_PYTHON=1
+[ "${1:-}" = long ] || export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/tests/rustc.sh}
 
 # Promises are also about C++, plugins in C, the C ABI, TLS, UCX and broken networks.
 provide_for_promises() {
@@ -71,7 +72,7 @@ dependencies() {
 
 # Builds the programs and native plugins that tests run, and some tests: build OPTIONS...
 build() {
-    step build cargo build --workspace --lib --bins "$@" --locked
+    step build cargo build "${cargo[@]}" --workspace --lib --bins "$@"
     borrow cargo-nextest cargo-nextest
 }
 
@@ -85,7 +86,7 @@ scripts() {
 }
 
 # It compiles only serde, with the features of the shared build.
-tidy() { step tidy cargo test --workspace --test tidy --locked; }
+tidy() { step tidy cargo test "${cargo[@]}" --workspace --test tidy; }
 
 # The quickest check comes first.
 run_lint() {
@@ -95,7 +96,7 @@ run_lint() {
     tidy
     borrow cargo-deny cargo-deny=0.19
     step dependencies dependencies
-    step clippy cargo clippy --workspace --all-targets --locked --keep-going -- -D warnings
+    step clippy cargo clippy "${cargo[@]}" --workspace --all-targets --keep-going -- -D warnings
 }
 
 run_promises() {
@@ -110,27 +111,29 @@ run_promises() {
     step units tests "${packages[@]}" --lib -- "${names[@]}"
 }
 
-# Compiles the other tests, and tests the examples in comments. The benchmarks have no examples, and
-# would bring criterion.
-build_tests() {
-    attempt build-tests nice cargo build --workspace --tests --locked &&
-        attempt examples nice cargo test --workspace --exclude zepto-benches --doc --locked
+# Compiles the other tests, tests the examples in comments, and runs the simulator, all at a low
+# priority. The benchmarks have no examples, and would bring criterion.
+compute() {
+    renice -n 10 "$BASHPID" >/dev/null
+    attempt build-tests cargo build "${cargo[@]}" --workspace --tests &&
+        attempt examples cargo test "${cargo[@]}" --workspace --exclude zepto-benches --doc &&
+        attempt simulator tests --workspace --test simulation -- "${skips[@]}"
 }
 
 run_rest() {
     local name
     while read -r _ name; do skips+=(--skip "$name"); done < <(promises)
     build
-    # The next steps mostly wait, so the compiler runs beside them. They must not build in this target
+    # The next steps mostly wait, so compiler and simulator run beside them. They must not build in this target
     # directory, because cargo would wait for its lock.
-    begin_beside build_tests
+    begin_beside compute
     step packages packaging/test.sh
     ZEPTO_IS_BUILT=1 step python tests/python.sh
     provide "chromium=chromium"
     step web tests/web.sh
     if are_plugins_unchanged; then skips+=(--skip "$plugin_test"); else compare_plugins; fi
     finish_beside
-    step test tests --workspace --exclude zepto-tidy --tests -- "${skips[@]}"
+    NEXTEST_PROFILE=rest step test tests --workspace --exclude zepto-tidy --tests -- "${skips[@]}"
 }
 
 usage() {

@@ -3,6 +3,9 @@
 # shellcheck shell=bash
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+profile=${ZEPTO_PROFILE:-dev}
+# The options of every command that compiles the workspace.
+cargo=(--locked --profile "$profile")
 # Whatever a test leaves behind goes with this directory. Some tests run programs as another user.
 work=$(mktemp -d)
 # The process group of what `begin_beside` has started.
@@ -104,12 +107,12 @@ finish_beside() {
 # after --skip. Without cargo-nextest, that takes longer: tests OPTIONS... -- [WORD | --skip WORD]...
 tests() {
     if ! command -v cargo-nextest >/dev/null; then
-        cargo test --locked --no-fail-fast "$@"
+        cargo test "${cargo[@]}" --no-fail-fast "$@"
         return
     fi
     local code=0 report=target/nextest/${NEXTEST_PROFILE:-default}/junit.xml
     rm -f "$report"
-    cargo nextest run --locked --test-threads $((2 * $(nproc) + 1)) \
+    cargo nextest run --locked --cargo-profile "$profile" --test-threads $((2 * $(nproc) + 1)) \
         "$@" || code=$?
     grep -oh 'SKIPPED[: ][^<]*' "$report" | sed "s/&apos;/'/g; s/&quot;/\"/g" | sort -u || true
     awk -F'"' '/<testsuites / {

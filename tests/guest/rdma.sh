@@ -27,7 +27,7 @@ add_ucx() {
 }
 
 build_transport_test() {
-    (cd "$top" && cargo test --workspace --locked --test ucx --no-run \
+    (cd "$top" && cargo test --profile "${ZEPTO_PROFILE:-dev}" --workspace --locked --test ucx --no-run \
         --message-format json-render-diagnostics) | grep -oP '"executable":"\K[^"]*/ucx-[^"]*'
 }
 

@@ -23,10 +23,11 @@ pub fn built(file: &str, package: &str) -> PathBuf {
     let directory = super::profile::folder();
     let binary = directory.join(file);
     let profile = match directory.file_name().and_then(|name| name.to_str()) {
-        Some("debug") | None => String::new(),
-        Some(profile) => format!(" --profile {profile}"),
+        // Unlike `dev`, which has the same folder, it is incremental.
+        Some("debug") | None => "test",
+        Some(profile) => profile,
     };
-    let build = format!("build it first: cargo build -p {package}{profile}");
+    let build = format!("build it first: cargo build -p {package} --profile {profile}");
     let built = modified(&binary);
     let built = built.unwrap_or_else(|| panic!("there is no {}; {build}", binary.display()));
     if let Some(newer) = sources(&binary).find(|source| modified(source) > Some(built)) {
