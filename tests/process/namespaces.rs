@@ -166,12 +166,17 @@ impl World {
         &self.host(name).address
     }
 
+    /// What a node has logged about a member.
+    fn lines_about(&self, observer: &str, member: &str) -> Vec<String> {
+        let subject = format!("incarnation={}", self.host(member).incarnation);
+        let log = self.host(observer).process.stderr();
+        log.lines().filter(|line| line.ends_with(&subject)).map(Into::into).collect()
+    }
+
     /// Whether a node has logged these words about a member. A short state can be missed in the
     /// status, but stays in the log.
     fn has_logged(&self, observer: &str, words: &str, member: &str) -> bool {
-        let subject = format!("incarnation={}", self.host(member).incarnation);
-        let log = self.host(observer).process.stderr();
-        log.lines().any(|line| line.contains(words) && line.ends_with(&subject))
+        self.lines_about(observer, member).iter().any(|line| line.contains(words))
     }
 
     /// Runs a command at a node, inside the namespace of the node.
@@ -318,7 +323,7 @@ fn ucx_failover_across_machines() {
     assert_eq!(world.feed(&more.file).code(0).acknowledged(), 200_000);
 }
 
-/// Copies go over RPC, and no member is suspected.
+/// Copies go over RPC, and no member that has started is suspected.
 #[test]
 fn ucx_falls_back_behind_firewall() {
     let Some(net) = Net::new(true) else { return };
@@ -338,10 +343,19 @@ fn ucx_falls_back_behind_firewall() {
     }
     // A node opens its lanes when it gets its first partitions, which may be only now.
     eventually("all nodes log that their copies go over RPC", LONG, || {
-        let logs = |text| move |node: &Host| node.process.stderr().contains(text);
-        assert!(!world.nodes.iter().any(logs("SUSPECT")), "heartbeats pass the firewall");
-        world.nodes.iter().all(logs("it goes over RPC")).then_some(())
+        let has_logged = |node: &Host| node.process.stderr().contains("it goes over RPC");
+        world.nodes.iter().all(has_logged).then_some(())
     });
+    // Before its first heartbeat, a member that starts slowly is a suspect without any firewall.
+    for observer in NODES {
+        for member in NODES.into_iter().filter(|member| *member != observer) {
+            let lines = world.lines_about(observer, member);
+            let first = lines.iter().position(|line| line.contains("the first heartbeat"));
+            let later = &lines[first.expect("heartbeats pass the firewall")..];
+            let is_suspected = later.iter().any(|line| line.contains("SUSPECT: silent"));
+            assert!(!is_suspected, "{observer}: {later:?}");
+        }
+    }
 }
 
 /// No open connection of UCX breaks: its packets are only lost. New ones are refused meanwhile. If
