@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks all Python, and tests the wheel of the package against real nodes.
 #   tests/python.sh [ARGUMENTS OF PYTEST]
-# The node is $ZEPTO_HOST, or that of `cargo build`. Tools go below the target directory.
+# The node is $ZEPTO_HOST, or that of `cargo build --workspace`. Tools go below the target directory.
 # The wheel gets the library of that build, too. With ZEPTO_WHEEL=maturin it comes from
 # packaging/wheel.sh.
 set -euo pipefail
@@ -10,10 +10,11 @@ top=$PWD target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 tools=$target/tools/python pinned=$top/host/python/tests/requirements.txt
 ZEPTO_HOST=$(realpath -m "${ZEPTO_HOST:-$target/debug/zepto-host}")
 export ZEPTO_HOST PIP_DISABLE_PIP_VERSION_CHECK=1 RUFF_NO_CACHE=true MYPY_CACHE_DIR=$tools/cache
-if [ ! -x "$ZEPTO_HOST" ]; then
-    echo "$0: there is no $ZEPTO_HOST; build it with: cargo build --workspace" >&2
+for built in "$ZEPTO_HOST" "$target/debug/libzepto_python.so"; do
+    [ -e "$built" ] && continue
+    echo "$0: there is no $built; build it with: cargo build --workspace" >&2
     exit 1
-fi
+done
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -33,8 +34,6 @@ if [ "${ZEPTO_WHEEL:-}" = maturin ]; then
     packaging/wheel.sh --profile dev --to "$work"
     wheel=("$work"/*-abi3-manylinux*.whl)
 else
-    [ -n "${ZEPTO_IS_BUILT:-}" ] ||
-        PYO3_NO_PYTHON=1 cargo build -q --workspace --locked
     mkdir "$work/files"
     cp -r host/python/zepto_client "$work/files"
     strip -o "$work/files/zepto_client/_native.abi3.so" "$target/debug/libzepto_python.so"

@@ -128,7 +128,7 @@ run_rest() {
     # directory, because cargo would wait for its lock.
     begin_beside compute
     step packages packaging/test.sh
-    ZEPTO_IS_BUILT=1 step python tests/python.sh
+    step python tests/python.sh
     provide "chromium=chromium"
     step web tests/web.sh
     if are_plugins_unchanged; then skips+=(--skip "$plugin_test"); else compare_plugins; fi

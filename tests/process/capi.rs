@@ -47,7 +47,8 @@ pub(crate) fn prefix() -> &'static Path {
     })
 }
 
-/// Builds a program from one source file, with the flags that pkg-config would print.
+/// Builds a program from one source file, with the flags that pkg-config would print. Without
+/// a flag it is not optimised, because that takes longer than the test runs.
 pub(crate) fn build(directory: &Path, compiler: &str, source: &str, flags: &[&str]) -> PathBuf {
     let source = top().join(source);
     let stem = source.file_stem().expect("a name").to_string_lossy().into_owned();
@@ -55,7 +56,7 @@ pub(crate) fn build(directory: &Path, compiler: &str, source: &str, flags: &[&st
     let is_cpp = source.extension().is_some_and(|extension| extension == "cpp");
     let mut command = Command::new(compiler);
     command.arg(if is_cpp { "-std=c++17" } else { "-std=c11" });
-    command.args(["-O1", "-g1", "-Wall", "-Wextra", "-Werror", "-pthread"]).args(flags);
+    command.args(["-Wall", "-Wextra", "-Werror", "-pthread"]).args(flags);
     command.arg("-I").arg(prefix().join("include")).arg(&source).arg("-o").arg(&program);
     command.arg("-L").arg(prefix().join("lib")).arg("-lzepto");
     command.arg(format!("-Wl,-rpath,{}", prefix().join("lib").display()));
@@ -83,9 +84,9 @@ pub(crate) fn runs(path: &Path, arguments: &[&str]) -> Ended {
 /// The installed pairs of C and C++ compilers with their flags; the last pair uses sanitizers.
 fn compilers() -> Vec<(&'static str, &'static str, &'static [&'static str])> {
     let all: [(_, _, &[&str]); 3] = [
-        ("cc", "c++", &[]),
+        ("cc", "c++", &["-O1"]),
         ("clang", "clang++", &[]),
-        ("gcc", "g++", &["-O0", "-fsanitize=address,undefined", "-fno-sanitize-recover=all"]),
+        ("gcc", "g++", &["-g1", "-fsanitize=address,undefined", "-fno-sanitize-recover=all"]),
     ];
     let is_installed = |(c, cpp, _): &(&str, &str, &[&str])| {
         let both = system::works(c, &["--version"]) && system::works(cpp, &["--version"]);
@@ -177,7 +178,7 @@ fn every_call_returns_a_status() {
 #[test]
 fn embedded_nodes_restart_quietly_and_tell_readers_what_is_gone() {
     let directory = tempfile::tempdir().expect("a directory");
-    let embedded = build(directory.path(), "c++", "host/capi/tests/c/embedded.cpp", &["-O0"]);
+    let embedded = build(directory.path(), "c++", "host/capi/tests/c/embedded.cpp", &[]);
     let plugin = top().join("plugins/gossip/gossip.wasm");
     runs(&embedded, &[&directory.path().to_string_lossy(), &plugin.to_string_lossy()]);
 }
@@ -355,7 +356,7 @@ fn watch_shows_dead_and_new_members() {
 #[test]
 fn strategy_publishes_a_signal_for_each_crossing() {
     let mut cluster = Cluster::fast();
-    let strategy = build(cluster.path(), "c++", "c-examples/strategy.cpp", &["-O0", "-g0"]);
+    let strategy = build(cluster.path(), "c++", "c-examples/strategy.cpp", &[]);
     // Each trade but the first of its symbol crosses the average.
     let feed = |cluster: &Cluster, times: core::ops::Range<u64>, symbols: u64| {
         let file = cluster.path().join(format!("{}.csv", times.start));

@@ -8,7 +8,7 @@ use std::process::Command;
 use zepto_tests::harness::{Host, LONG, Process, SOON, Site, skipped, system};
 
 fn guest(directory: &Path) -> PathBuf {
-    build(directory, "c++", "host/capi/tests/c/guest.cpp", &["-O0", "-g0"])
+    build(directory, "c++", "host/capi/tests/c/guest.cpp", &[])
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn open_waits_for_a_starting_node_until_ctrl_c() {
 #[test]
 fn ingest_allocates_nothing_from_its_first_tick_through_a_failover() {
     let mut site = Site::small(3).started();
-    let ingest = build(site.path(), "c++", "host/capi/tests/c/ingest.cpp", &["-O0", "-g0"]);
+    let ingest = build(site.path(), "c++", "host/capi/tests/c/ingest.cpp", &[]);
     let ways = [["shm", "64"], ["shm", "0"], ["tcp", "64"], ["tcp", "0"]];
     let mut programs = ways
         .map(|[transport, window]| program(&ingest, &[&site.nodes[0].address, transport, window]));

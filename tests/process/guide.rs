@@ -46,7 +46,7 @@ fn output(directory: &Path, name: &str, code: &str, nodes: &[(&str, &Host)]) -> 
     let node = nodes[0].1;
     fs::write(&file, source(code, nodes)).expect("a file");
     let compiler = if name.ends_with(".cpp") { "c++" } else { "cc" };
-    let program = build(directory, compiler, &file.to_string_lossy(), &["-O0", "-g0"]);
+    let program = build(directory, compiler, &file.to_string_lossy(), &[]);
     let before = node.ticks();
     let mut command = Command::new(program);
     command.current_dir(directory).env("ZEPTO_AT", &node.address);

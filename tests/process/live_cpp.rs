@@ -16,7 +16,7 @@ const NEW: u64 = 2_000;
 #[test]
 fn killed_strategy_takes_each_trade_once_from_replay_to_live() {
     let cluster = Cluster::of(&["a"], &["--copies", "1"]);
-    let built = build(cluster.path(), "c++", "c-examples/warm_start.cpp", &["-O0", "-g0"]);
+    let built = build(cluster.path(), "c++", "c-examples/warm_start.cpp", &[]);
     let state = cluster.path().join("state").display().to_string();
     let from = data::START_NS.to_string();
     let start = |mode| program(&built, &[&cluster.nodes[0].address, "fx:", &state, mode, &from]);

@@ -56,7 +56,7 @@ fn assert_complete(cluster: &Cluster, symbols: &[&str]) {
 #[test]
 fn killed_subscribers_get_each_tick_once() {
     let mut cluster = Cluster::fast();
-    let program = build(cluster.path(), "c++", "c-examples/tally.cpp", &["-O0", "-g0"]);
+    let program = build(cluster.path(), "c++", "c-examples/tally.cpp", &[]);
     let tally = |cluster: &Cluster, more: &[&str]| {
         let mut command = Command::new(&program);
         command.args([&cluster.nodes[0].address, "fx:", "totals"]).args(more);

@@ -440,7 +440,7 @@ fn fenced_producer_that_reads_no_refusals_holds_up_no_other() {
 fn killed_example_stores_each_tick_once() {
     const ROWS: u64 = 40_000;
     let mut site = Site::small(3).started();
-    let program = build(site.path(), "c++", "c-examples/replay.cpp", &["-O0", "-g0"]);
+    let program = build(site.path(), "c++", "c-examples/replay.cpp", &[]);
     let path = site.path().join("recording");
     let mut file = std::fs::File::create(&path).expect("a file");
     let mut rng = Rng::new(1);

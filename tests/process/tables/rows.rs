@@ -277,7 +277,7 @@ fn bars_and_statistics_of_databento_are_rows() {
 #[test]
 fn cpp_program_writes_rows_without_allocation_and_reads_them_as_arrow() {
     let shop = Shop::with("wide", WIDE_FIELDS);
-    let program = build(shop.0.path(), "c++", "host/capi/tests/c/rows.cpp", &["-O0", "-g0"]);
+    let program = build(shop.0.path(), "c++", "host/capi/tests/c/rows.cpp", &[]);
     runs(&program, &[&shop.0.get("a").address]);
     let rows = shop.out("query rows ES --table wide --last --csv");
     assert_eq!(figures(&rows), ["5300.25,999,0.000000000000000005,0.1,,2,7"]);

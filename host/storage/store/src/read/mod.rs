@@ -14,6 +14,7 @@ pub(crate) mod reader;
 pub(crate) mod scan;
 pub(crate) mod search;
 pub(crate) mod since;
+pub(crate) mod step;
 pub(crate) mod sums;
 pub(crate) mod tail;
 #[cfg_attr(target_arch = "x86_64", expect(unsafe_code, reason = "instructions of some processors"))]
