@@ -24,7 +24,7 @@ int main(int argc, char **argv) try {
                              std::string(argv[1]) + "'\n[cluster]\ncopies = 1\n";
   zepto::node node = polled ? zepto::node::open_polled(config) : zepto::node::open(config);
   const zepto::client client = node.client();
-  zepto::producer producer = client.producer({zepto::memory, /*tickets=*/true});
+  zepto::producer producer = client.producer({zepto::replicated, /*tickets=*/true});
 
   zepto_tick tick{};
   tick.symbol = producer.symbol("embedded:ONE");

@@ -38,7 +38,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 17
+#define ZEPTO_ABI_MINOR 18
 
 // Success.
 #define ZEPTO_OK 0
@@ -166,6 +166,10 @@
 // Producers and subscribers use UCX with nodes that allow it. Only this loads UCX into a client;
 // `zepto_node_open` names the variables to set. Since 1.12.
 #define ZEPTO_CLIENT_UCX 2
+
+// Reads give what there is instead of `ZEPTO_E_GONE`, if their ticks may be lost or their book has
+// a gap, a mixture or no beginning. `zepto_gaps_get` and the `ZEPTO_FLAW_*` tell. Since 1.18.
+#define ZEPTO_CLIENT_ALLOW_GAPS 4
 
 // Acknowledge a tick once the declared number of copies have it. With a journal they have written
 // it, so it survives the death of all processes.
@@ -487,7 +491,7 @@
 // It is the book of all ticks so far. Since 1.17.
 #define ZEPTO_LIVE_COMPLETE 1
 
-// The stored ticks lack the beginning of the book, so it may lack levels. Since 1.17.
+// The stored ticks lack the beginning of the book or later changes. Since 1.17.
 #define ZEPTO_LIVE_LACKS_BEGINNING 2
 
 // The book may be wrong, after a deletion, a gap or a tick from the past. `ZEPTO_EVENT_REBUILT`
@@ -499,6 +503,9 @@
 
 // The ticks give no book, so it is empty. `zepto_book_get` says why. Since 1.17.
 #define ZEPTO_LIVE_INVALID 5
+
+// The book has the prices of two sources that do not fit together. Since 1.18.
+#define ZEPTO_LIVE_MIXED 6
 
 // Select all symbols of the table. Then `symbols_len` must be 0.
 #define ZEPTO_DELETION_ALL_SYMBOLS 1
@@ -669,6 +676,8 @@ typedef struct zepto_account {
   uint64_t parked;
   // Refused ticks by reason.
   uint64_t refused_by[ZEPTO_REFUSALS];
+  // Those of the refused ticks that no earlier `zepto_flush` has reported. Since 1.18.
+  uint64_t newly_refused;
 } zepto_account;
 
 // A member. Its texts are valid until the snapshot is freed.
@@ -1295,8 +1304,9 @@ zepto_status zepto_ingest_batch(struct zepto_producer *producer,
 ZEPTO_API zepto_status zepto_poll(struct zepto_producer *producer);
 
 // Sends the ticks that were taken, and waits until each is acknowledged or refused. Returns
-// `ZEPTO_OK` even if some were refused: see `account`, which may be NULL. Returns
-// `ZEPTO_E_TIMEOUT` if some are still open at the deadline. [owner's thread] [not callback-safe]
+// `ZEPTO_E_TIMEOUT` if some are still open at the deadline, and otherwise `ZEPTO_E_REFUSED` if
+// some were refused since the flush before. `account`, which may be NULL, has the counts in both
+// cases. [owner's thread] [not callback-safe]
 //
 // Requirements:
 // `producer` must be a valid handle, `account` NULL or writable with `struct_size` set.
@@ -1332,15 +1342,24 @@ zepto_status zepto_producer_descriptor(struct zepto_producer *producer,
 // `producer` must be a valid handle.
 ZEPTO_API zepto_status zepto_producer_detach(struct zepto_producer *producer);
 
-// Closes a producer, which must still be freed. Ticks without an acknowledgement may be lost:
-// flush first. [owner's thread] [callback-safe]
+// Flushes a producer for at most 15 seconds, and closes it. It must still be freed. The status is
+// that of `zepto_flush`, and an error is also logged with its counts. In a callback it does not
+// wait, and leaves the flush to `zepto_producer_free`. [owner's thread] [callback-safe]
 //
 // Requirements:
 // `producer` must be a valid handle.
 ZEPTO_API zepto_status zepto_producer_close(struct zepto_producer *producer);
 
-// Frees a producer that no thread is using. Ticks without an acknowledgement may be lost: flush
-// first. [any thread] [not callback-safe]
+// Closes a producer at once, so that ticks without an acknowledgement may be lost. It must still
+// be freed. Since 1.18. [owner's thread] [callback-safe]
+//
+// Requirements:
+// `producer` must be a valid handle.
+ZEPTO_API zepto_status zepto_producer_abandon(struct zepto_producer *producer);
+
+// Frees a producer that no thread is using. Unless it is closed, it is flushed first, with the
+// statuses of `zepto_producer_close`; it is freed also after these. [any thread]
+// [not callback-safe]
 //
 // Requirements:
 // `producer` must be NULL or a valid handle, and must not be used afterwards.
@@ -2778,7 +2797,7 @@ ZEPTO_ASSERT_(sizeof(zepto_str) == 16, "zepto_str");
 ZEPTO_ASSERT_(sizeof(zepto_tick) == 64, "zepto_tick");
 ZEPTO_ASSERT_(sizeof(zepto_client_options) == 72, "zepto_client_options of 1.0");
 ZEPTO_ASSERT_(sizeof(zepto_producer_options) == 16, "zepto_producer_options of 1.0");
-ZEPTO_ASSERT_(sizeof(zepto_account) == 240, "zepto_account of 1.0");
+ZEPTO_ASSERT_(sizeof(zepto_account) == 248, "zepto_account of 1.18");
 ZEPTO_ASSERT_(sizeof(zepto_query) == 112, "zepto_query of 1.17");
 ZEPTO_ASSERT_(sizeof(zepto_aggregate) == 96, "zepto_aggregate of 1.0");
 ZEPTO_ASSERT_(sizeof(zepto_member) == 80, "zepto_member of 1.0");

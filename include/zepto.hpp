@@ -185,6 +185,7 @@ struct client_options {
   bool shared_memory = true;
   nanoseconds connect_timeout{};  // 0 is 10 seconds
   bool ucx = false;               // producers and subscribers use UCX
+  bool allow_gaps = false;        // reads also give what may lack ticks, and flawed books
 };
 
 struct producer_options {
@@ -261,7 +262,7 @@ class producer {
   ZEPTO_NODISCARD zepto::account flush(nanoseconds within) {
     zepto::account a;
     const zepto_status code = zepto_flush(handle_.get(), detail::ns(within), &a);
-    if (code != ZEPTO_E_TIMEOUT) detail::check(code, nullptr);
+    if (code != ZEPTO_E_TIMEOUT && code != ZEPTO_E_REFUSED) detail::check(code, nullptr);
     return a;
   }
   zepto::account account() {
@@ -319,8 +320,11 @@ class producer {
     detail::check(zepto_producer_position(handle_.get(), &kept, &refusal), nullptr);
     return refusal;
   }
-  // Ends the producer without blocking, as a callback may.  Flush first.
+  // Flushes for at most 15 seconds, ends the producer, and throws if ticks are not stored.  The
+  // destructor flushes too, but can only log that.  In a callback, the flush is left to it.
   void close() { detail::check(zepto_producer_close(handle_.get()), nullptr); }
+  // Ends the producer at once.  Ticks without an acknowledgement may be lost.
+  void abandon() { detail::check(zepto_producer_abandon(handle_.get()), nullptr); }
   // Gives up ownership: the next thread that uses the producer owns it.
   void detach() { detail::check(zepto_producer_detach(handle_.get()), nullptr); }
   zepto_producer *raw() const noexcept { return handle_.get(); }
@@ -901,7 +905,8 @@ class client {
     o.seeds = seeds.data();
     o.seeds_len = static_cast<uint32_t>(seeds.size());
     o.flags = (options.shared_memory ? 0u : ZEPTO_CLIENT_NO_SHARED_MEMORY) |
-              (options.ucx ? ZEPTO_CLIENT_UCX : 0u);
+              (options.ucx ? ZEPTO_CLIENT_UCX : 0u) |
+              (options.allow_gaps ? ZEPTO_CLIENT_ALLOW_GAPS : 0u);
     o.name = detail::str(options.name);
     o.secret_file = detail::str(options.secret_file);
     o.connect_timeout_ns = detail::ns_or_default(options.connect_timeout);

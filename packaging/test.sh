@@ -96,6 +96,7 @@ for setting in After=.*remote-fs RequiresMountsFor=.*/snapshots StartLimitInterv
     shows '=' grep "^$setting" "$root/usr/lib/systemd/system/zepto-host.service"
 done
 shows gateway grep '^ExecStart=/usr/bin/' "$root/usr/lib/systemd/system/zepto-gateway.service"
+shows zepto-gateway grep '^User=' "$root/usr/lib/systemd/system/zepto-gateway.service"
 shows 'transform run' grep '^ExecStart=/usr/bin/' "$root/usr/lib/systemd/system/zepto-transform@.service"
 flags=$(PKG_CONFIG_PATH=$root/usr/lib/pkgconfig PKG_CONFIG_SYSROOT_DIR=$root \
     PKG_CONFIG_ALLOW_SYSTEM_CFLAGS=1 PKG_CONFIG_ALLOW_SYSTEM_LIBS=1 pkg-config --cflags --libs zepto)

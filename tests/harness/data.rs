@@ -50,7 +50,7 @@ pub struct Made {
 pub fn assert_exact(nodes: &[Host], made: &Made) {
     for node in nodes {
         eventually(&format!("{} answers exactly", node.name), SOON, || {
-            let answer = node.run(&["query", "summary", "--json"]);
+            let answer = node.run(&["query", "summary", "--json", "--allow-gaps"]);
             (answer.status.success() && answer.json() == made.expected).then_some(())
         });
     }

@@ -149,7 +149,7 @@ impl Host {
     /// The answer to `query summary`.
     #[track_caller]
     pub fn summary(&self) -> Value {
-        self.run(&["query", "summary", "--json"]).code(0).json()
+        self.run(&["query", "summary", "--json", "--allow-gaps"]).code(0).json()
     }
 
     /// The number of ticks in the cluster, as this node counts them.

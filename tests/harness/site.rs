@@ -367,7 +367,9 @@ impl Site {
     /// The summary of all ticks, if the node gives one.
     #[track_caller]
     pub fn summary(&self, node: usize) -> Option<Value> {
-        self.ask(node, &["query", "summary", "--json"])
+        // Earlier releases lack the flag, and answer as if they had it.
+        let flag = (self.program == super::binary::path()).then_some("--allow-gaps");
+        self.ask(node, &Vec::from_iter(["query", "summary", "--json"].into_iter().chain(flag)))
     }
 
     #[track_caller]

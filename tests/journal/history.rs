@@ -75,7 +75,14 @@ fn scan(
     part: &Part,
     rows_max: u32,
 ) -> Result<String, ReadError> {
-    let mut step = Step { question, index: 0, parts: vec![part.clone()], cursor: None, rows_max };
+    let mut step = Step {
+        question,
+        index: 0,
+        parts: vec![part.clone()],
+        cursor: None,
+        rows_max,
+        allows_gaps: false,
+    };
     let mut ticks = Vec::new();
     let mut summaries = Vec::new();
     let mut bars = Vec::new();

@@ -6,6 +6,7 @@ mod expiry;
 mod names;
 pub mod page;
 mod revocation;
+mod strangers;
 mod table;
 mod tls;
 
@@ -279,7 +280,14 @@ fn restricted_reader_learns_nothing_of_other_symbols() {
         let question =
             Question { table: None, times, kinds, wanted: Wanted::Summaries(Default::default()) };
         let parts = vec![Part { end, symbols }];
-        let step = Step { question, index: cut.index, parts, cursor: None, rows_max: 99 };
+        let step = Step {
+            question,
+            index: cut.index,
+            parts,
+            cursor: None,
+            rows_max: 99,
+            allows_gaps: false,
+        };
         requests
             .push(Request::ReadAt(view.owner(end.partition).unwrap().id, ReadRequest::Step(step)));
     }

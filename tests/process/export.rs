@@ -301,7 +301,7 @@ fn export_fails_if_retention_has_taken_ticks_from_it() {
     let script = "last=$(zepto-host export | tail -1 | cut -d, -f1)
         zepto-host export | {
             read -r; read -r
-            zepto-host feed later.csv --symbol $last
+            zepto-host feed later.csv --symbol $last --ignore symbol
             while [ $(zepto-host query count $last) -gt 50000 ]; do sleep 0.1; done
             wc -l
         }";

@@ -55,7 +55,7 @@ fn node_that_goes_on_alone_does_not_pass_its_old_ticks_off_as_whole() {
     site.run(1, &["delete", "S1", "--yes"]).code(0);
     let whole = site.summary(1).unwrap();
     lose_b_and_c(&mut site);
-    site.run(0, &["query", "count"]).code(0).reports(&["may be incomplete"]);
+    site.run(0, &["query", "count", "--allow-gaps"]).code(0).reports(&["may be incomplete"]);
     site.run(0, &["query", "count", "--fail-on-loss"]).code(1);
 
     feed(&site, 200);

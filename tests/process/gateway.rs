@@ -43,6 +43,10 @@ impl Gateway {
         Self { url: url.expect("an address").to_owned(), process, folder: site.path().to_owned() }
     }
 
+    pub fn url(&self, route: &str) -> String {
+        format!("{}{route}", self.url)
+    }
+
     /// Starts a request.
     pub fn curl(&self, route: &str, flags: &[&str]) -> Process {
         let mut command = Command::new("curl");

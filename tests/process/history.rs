@@ -73,7 +73,7 @@ pub fn feed_at(site: &Site, table: &str, times: impl Iterator<Item = u64>) {
 }
 
 pub fn ticks(site: &Site, table: &str) -> usize {
-    site.run(0, &["export", "--table", table]).code(0).stdout.lines().count() - 1
+    site.run(0, &["export", "--table", table, "--allow-gaps"]).code(0).stdout.lines().count() - 1
 }
 
 #[test]
@@ -449,7 +449,7 @@ fn copy_that_has_missed_too_many_deletions_gives_what_no_other_has() {
     site.run(0, &["history", "verify"]).code(1);
     site.run(0, &["history", "discard", "--yes"]).code(0);
     site.run(0, &["journal", "restore", &a]).code(1).reports(&["is damaged"]);
-    let exported = site.run(0, &["export"]).code(0).stdout;
+    let exported = site.run(0, &["export", "--allow-gaps"]).code(0).stdout;
     // A restored tick has a new sequence.
     let [only_at_c, exported] = [&only_at_c, &exported].map(|all| {
         BTreeSet::from_iter(all.lines().map(|it| Vec::from_iter(it.split(',').take(5))))
@@ -467,7 +467,14 @@ fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
     site.run(0, &["history", "discard"]).code(0);
     assert_eq!(site.run(0, &["delete", "--all-symbols", "--json"]).code(0).json()["ticks"], ROWS);
     let at = format!("--at={}", site.nodes[0].address);
-    let watch = site.spawn(&["watch", "*", "--from=0", &format!("--limit={}", ROWS - lost), &at]);
+    let watch = site.spawn(&[
+        "watch",
+        "*",
+        "--from=0",
+        &format!("--limit={}", ROWS - lost),
+        "--allow-gaps",
+        &at,
+    ]);
     site.run(0, &["export"]).code(1).reports(&["Z are damaged", "history discard"]);
     watch.wait_for("cannot read the next ticks", LONG);
     site.remedy(0, "has damaged").run(&site, "history discard");
@@ -477,7 +484,7 @@ fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
     restart(&mut site, 0);
     let past = |site: &Site| {
         let limit = format!("--limit={}", ROWS - lost);
-        site.run(0, &["watch", "*", "--from=0", &limit]).code(0).stderr
+        site.run(0, &["watch", "*", "--from=0", "--allow-gaps", &limit]).code(0).stderr
     };
     assert!(past(&site).contains("or they were damaged"), "a start has forgotten the gap");
     site.remedy(0, "noticed at").run(&site, "losses --clear");
@@ -527,7 +534,7 @@ fn waiting_subscriber_hears_of_each_discard_once_whichever_copy_is_first() {
     (0..2).for_each(|node| wipe(&site, node));
     site.run(0, &["history", "verify"]).code(1);
     let at = format!("--at={}", site.nodes[0].address);
-    let watch = site.spawn(&["watch", "*", "--from=0", &at]);
+    let watch = site.spawn(&["watch", "*", "--from=0", "--allow-gaps", &at]);
     watch.wait_for("cannot read the next ticks", LONG);
     site.run(0, &["history", "discard", "--yes"]).code(0);
     watch.wait_for("all stored ticks are shown", LONG);

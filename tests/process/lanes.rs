@@ -35,6 +35,7 @@ pub fn send(producer: &mut TickProducer, symbol: u32, times: impl IntoIterator<I
 /// Ends a producer as a crash would, so that it keeps its place. Its last tick is not published.
 pub fn abandon(mut producer: TickProducer, symbol: u32) {
     producer.ingest(&trade(symbol, 0)).expect("room");
+    producer.abandon();
 }
 
 fn resident_kib(node: &Host, field: &str) -> u64 {

@@ -9,6 +9,7 @@ mod sales;
 mod sources;
 mod vendors;
 mod venues;
+mod whole;
 
 use crate::lanes::connect;
 use core::time::Duration;
@@ -35,11 +36,19 @@ struct Desk(Host, TempDir);
 
 impl Desk {
     fn with(csv: &str) -> Self {
+        Self::fed(csv, "--order forward")
+    }
+
+    fn with_best(csv: &str) -> Self {
+        Self::fed(csv, "--order forward --best-only")
+    }
+
+    fn fed(csv: &str, flags: &str) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
         let desk = Self(Host::start("a", &directory.path().join("a"), &[], &ADMIN), directory);
         desk.0.wait_ready();
         fs::write(desk.1.path().join("ticks.csv"), csv).expect("a file");
-        desk.feed(&desk.path("ticks.csv"), "--order forward");
+        desk.feed(&desk.path("ticks.csv"), flags);
         desk
     }
 
@@ -95,7 +104,9 @@ fn calendar(length: &str) -> Calendar {
 
 /// A file of the symbol A. Each row begins with its minute and second.
 fn csv(columns: &str, rows: &str) -> String {
-    let lines = rows.split_whitespace().map(|row| format!("A,2024-08-09T10:{row}\n"));
+    let lines = rows
+        .split_whitespace()
+        .map(|row| format!("A,2024-08-09T10:{}\n", row.replacen(',', "Z,", 1)));
     format!("symbol,time,{columns}\n{}", String::from_iter(lines))
 }
 
@@ -110,7 +121,7 @@ fn book_and_quotes_follow_the_levels() {
     assert_eq!(book("--to @00:04 --depth 1"), ["bid,1,99,4,", "ask,1,100,1,"]);
     assert_eq!(book("--depth 9"), ["ask,1,96,6,"]);
     assert_eq!(desk.rows("query book A --book top --to @00:03"), ["bid,1,99,4,", "ask,1,101,3,"]);
-    let early = desk.run("query book A --book levels --to @00:01 --json").code(0);
+    let early = desk.run("query book A --book levels --to @00:01 --json --allow-gaps").code(0);
     let early = early.reports(&["lack the beginning"]).json();
     let bid = json!({"price_1e9": 7 * data::UNIT, "size_1e9": data::UNIT, "orders": null});
     assert_eq!((&early["has_beginning"], &early["bids"]), (&json!(false), &json!([bid])));
@@ -121,7 +132,9 @@ fn book_and_quotes_follow_the_levels() {
     let each = ["00:02,100,2,101,3", "00:04,99,4,100,1", "00:06,99,4,100,1", "00:08,,,96,6"];
     assert_eq!(quotes("--interval 2s"), each);
     assert_eq!(quotes("--interval 2s --to @00:06"), each[..2]);
-    let some = desk.run("query quotes A --book levels --interval 1ns --limit 3 --json").code(0);
+    let some = desk
+        .run("query quotes A --book levels --interval 1ns --limit 3 --json --allow-gaps")
+        .code(0);
     let some = some.reports(&["lack the beginning"]).json();
     assert_eq!((some["quotes"].as_array().map(Vec::len), &some["more"]), (Some(3), &json!(true)));
 }
@@ -287,7 +300,7 @@ fn overlapping_files_give_the_books_of_one() {
     ];
     let desk = Desk::with(&csv("price,size", "00:00,1,1"));
     let mut tables = 1..;
-    for depth in ["", " --depth"] {
+    for depth in [" --best-only", ""] {
         let books = [[0..4, 0..4], [0..3, 1..4], [1..4, 0..3]].map(|files| {
             let table = format!("--table {}", tables.next().expect("a table"));
             for file in files.map(|file| csv(WIDE, &rows[file].join(" "))) {
@@ -301,7 +314,7 @@ fn overlapping_files_give_the_books_of_one() {
 
 #[test]
 fn file_that_was_fed_without_depth_gets_all_its_levels() {
-    let desk = Desk::with(&csv(WIDE, "00:01,9,1,10,1,8,1,11,1 00:02,9,2,10,1,8,1,11,1"));
+    let desk = Desk::with_best(&csv(WIDE, "00:01,9,1,10,1,8,1,11,1 00:02,9,2,10,1,8,1,11,1"));
     desk.feed(&desk.path("ticks.csv"), "--depth");
     let levels = ["bid,1,9,2,", "bid,2,8,1,", "ask,1,10,1,", "ask,2,11,1,"];
     assert_eq!(desk.rows("query book A --book levels"), levels);
@@ -311,17 +324,18 @@ fn file_that_was_fed_without_depth_gets_all_its_levels() {
 #[test]
 fn best_prices_replace_no_levels() {
     let desk = Desk::with(&csv(WIDE, "00:01,9,1,10,1,8,1,11,1"));
-    desk.feed(&desk.path("ticks.csv"), "--depth --overlap replace");
-    desk.feeding(&desk.path("ticks.csv"), "--overlap replace").code(1).reports(&["levels of `A`"]);
+    desk.feeding(&desk.path("ticks.csv"), "--overlap replace --best-only")
+        .code(1)
+        .reports(&["levels of `A`"]);
     assert_eq!(desk.rows("query book A").len(), 4);
 }
 
 #[test]
 fn pipes_and_restores_replace_no_levels() {
     let text = csv(WIDE, "00:01,9,1,10,1,8,1,11,1");
-    let desk = Desk::with(&text);
+    let desk = Desk::with_best(&text);
     let restore = desk.back_up();
-    desk.feed(&desk.path("ticks.csv"), "--depth --overlap replace");
+    desk.feed(&desk.path("ticks.csv"), "--overlap replace");
     desk.run(&restore).code(1).reports(&["levels of `A`"]);
     assert_eq!(desk.rows("query book A").len(), 4);
     let pipe = |more: &[&str]| {
@@ -330,18 +344,18 @@ fn pipes_and_restores_replace_no_levels() {
         feed.take_stdin().write_all(text.as_bytes()).expect("an open pipe");
         feed.wait(LONG)
     };
-    pipe(&[]).code(1).reports(&["levels of `A`"]);
+    pipe(&["--best-only"]).code(1).reports(&["levels of `A`"]);
     assert_eq!(desk.rows("query book A --book levels").len(), 4);
     assert_eq!(desk.rows("query count A"), ["A,5"]);
-    pipe(&["--depth"]).code(0);
+    pipe(&[]).code(0);
     assert_eq!(desk.rows("query count A"), ["A,5"]);
 }
 
 #[test]
-fn books_behind_a_deleted_or_replaced_part_warn() {
+fn books_behind_a_deleted_or_replaced_part_fail() {
     let rows = "00:01,9,1,10,1,8,1,11,1 00:02,9,2,10,1,8,1,11,1 00:03,9,2,10,2,8,1,11,1";
     let desk = Desk::with(&csv("price,size", "00:04,9,1"));
-    for replace in ["--overlap replace", "--overlap replace --depth"] {
+    for replace in ["--overlap replace --best-only", "--overlap replace"] {
         for deletes in [true, false] {
             desk.feed_text("whole.csv", &csv(WIDE, rows), replace);
             assert_eq!(desk.rows("query quotes A").len(), 3);
@@ -353,7 +367,7 @@ fn books_behind_a_deleted_or_replaced_part_warn() {
             let before = desk.rows("query quotes A --to @00:02.000000001");
             assert_eq!(before.len(), 1 + usize::from(!deletes));
             for query in ["book A", "quotes A", "ohlcv A --price mid", "trades A --with-quotes"] {
-                desk.run(&format!("query {query}")).code(0).reports(&["a deleted part"]);
+                desk.run(&format!("query {query}")).code(1).reports(&["a deleted part"]);
             }
         }
     }
@@ -361,7 +375,7 @@ fn books_behind_a_deleted_or_replaced_part_warn() {
 
 /// The rows that repeat a quote have no ticks.
 #[test]
-fn book_warns_from_the_end_of_a_replaced_part_on() {
+fn book_fails_from_the_end_of_a_replaced_part_on() {
     let whole = csv("bid,ask", "00:01,1,9 00:02,2,8 00:03,2,8 00:04,2,8 00:08,3,8");
     let desk = Desk::with(&csv("price,size", "00:05,9,1"));
     desk.feed_text("next.csv", &csv("bid,ask", "10:00,4,7"), "--order forward");
@@ -371,18 +385,18 @@ fn book_warns_from_the_end_of_a_replaced_part_on() {
         desk.feed_text("part.csv", &csv("bid,ask", part), "--overlap replace");
         for query in ["book A", "quotes A", "trades A --with-quotes"] {
             for to in ["@00:06", "@09:00"] {
-                desk.run(&format!("query {query} --to {to}")).code(0).reports(&["a deleted part"]);
+                desk.run(&format!("query {query} --to {to}")).code(1).reports(&["a deleted part"]);
             }
         }
     }
 }
 
 #[test]
-fn restored_book_still_warns_of_its_deleted_part() {
+fn restored_book_still_lacks_its_deleted_part() {
     let desk = Desk::with(&csv("bid,ask", "00:01,1,7 00:02,1,8 00:03,2,8"));
     desk.run("delete A --from @00:02 --to @00:03 --yes").code(0);
     desk.run(&desk.back_up()).code(0);
-    desk.run("query book A").code(0).reports(&["a deleted part"]);
+    desk.run("query book A").code(1).reports(&["a deleted part"]);
 }
 
 /// The second day begins with a snapshot of the first one's orders, whose times fall.
@@ -415,7 +429,7 @@ fn days_of_orders_keep_each_others_ticks() {
     desk.feed(&files[0], &format!("{} --overlap replace", files[1]));
     check();
     desk.run("delete A --from @00:02 --to @00:03 --yes").code(0);
-    desk.run("query book A").code(0).reports(&["a deleted part"]);
+    desk.run("query book A").code(1).reports(&["a deleted part"]);
 }
 
 #[test]
@@ -566,7 +580,7 @@ fn replay_fails_if_retention_overtakes_it() {
     desk.0.wait_ready();
     let feed = |rows| {
         data::write_made(desk.path("made.csv").as_ref(), rows);
-        desk.feed(&desk.path("made.csv"), "--symbol A");
+        desk.feed(&desk.path("made.csv"), "--symbol A --ignore symbol");
     };
     feed(0..400_000);
     let (runtime, client) = connect(ClientOptions::new([&desk.0.address]));

@@ -316,7 +316,7 @@ fn recover_starts_lost_partitions_empty() {
     // New ticks are stored again.
     let more = data::make(cluster.path(), 2_000);
     cluster.feed(&more.file, &[]).code(0);
-    let count = a.run(&["query", "count", "S0", "--json"]).code(0).json();
+    let count = a.run(&["query", "count", "S0", "--json", "--allow-gaps"]).code(0).json();
     assert!(count["ticks"].as_u64() >= Some(40), "{count}");
 }
 

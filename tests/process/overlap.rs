@@ -28,7 +28,7 @@ pub fn rows(site: &Site, name: &str, rows: &str) -> PathBuf {
 
 /// All ticks in the same form, by symbol and time.
 pub fn exported(site: &Site) -> String {
-    let all = site.run(0, &["export"]).code(0).stdout;
+    let all = site.run(0, &["export", "--allow-gaps"]).code(0).stdout;
     let mut ticks: Vec<Vec<&str>> = all.lines().skip(1).map(|it| it.split(',').collect()).collect();
     ticks.sort_by_key(|fields| fields[0]);
     let digit = |time: &str| time.chars().rfind(char::is_ascii_digit).expect("a time");

@@ -351,6 +351,26 @@ fn named_producer_that_replays_other_ticks_is_ended() {
     assert_rows(&mut site, 1_500);
 }
 
+/// The third field of a row lies where a tick has its receive time.
+#[test]
+fn named_producer_that_replays_a_row_with_any_other_field_is_ended() {
+    let site = Site::small(1).started();
+    let program = Program::new(&site);
+    let replay = |changed: Option<usize>| {
+        let mut producer = program.named();
+        let symbol = producer.symbols(&["row".into()], LONG).expect("an id")[0];
+        let words = [0, 1, 2, 3, 4].map(|field| Some(7 + u64::from(Some(field) == changed)));
+        let key = Tick { symbol, event_time_ns: START_NS, ..Tick::default() };
+        zepto_rows::encode(&key, &words, |tick| producer.ingest_wait(&tick, LONG).expect("room"));
+        producer.flush(LONG);
+        producer.ended()
+    };
+    assert_eq!([replay(None), replay(None)], [None, None]);
+    for field in 0..5 {
+        assert_eq!(replay(Some(field)), Some(Refusal::Mismatch), "field {field}");
+    }
+}
+
 #[test]
 fn replay_passes_deleted_ticks_and_those_of_other_producers() {
     let site = Site::small(1).started();

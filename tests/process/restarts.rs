@@ -38,12 +38,14 @@ fn restarted_only_copy_is_empty() {
     eventually("c answers with the ticks of the other nodes", SOON, || {
         (cluster.get("c").ticks() == 10_000 - held).then_some(())
     });
-    // Answers warn, unless their symbol has lost nothing.
+    // Answers fail, unless their symbol has lost nothing.
     let c = cluster.get("c");
-    c.run(&["query", "count"]).code(0).reports(&["may be incomplete", "lost their ticks"]);
+    c.run(&["query", "count", "--allow-gaps"])
+        .code(0)
+        .reports(&["may be incomplete", "lost their ticks"]);
     for symbol in made.expected["symbols"].as_object().expect("symbols").keys() {
-        let answer = c.run(&["query", "count", symbol]).code(0);
-        assert_eq!(answer.stderr.contains("lost"), answer.stdout == "0\n", "{symbol}");
+        let is_lost = c.run(&["query", "count", symbol, "--allow-gaps"]).code(0).stdout == "0\n";
+        c.run(&["query", "count", symbol]).code(is_lost.into());
     }
     for command in [&["status"][..], &["member", "list"]] {
         let text = c.run(command).code(0).stdout;

@@ -1,6 +1,6 @@
-//! Commands say so when ticks, files or nodes are missing.
+//! Commands fail or say so when ticks, files or nodes are missing.
 
-use crate::journal::{assert_rows, feed};
+use crate::journal::{assert_rows, cut_power, feed, journaled};
 use rustix::process::Signal;
 use std::fs;
 use zepto_tests::harness::{LONG, Process, Site};
@@ -24,8 +24,10 @@ fn snapshot_after_a_loss_says_so_wherever_it_goes() {
         let directory = made.json()["stored"][0][1].as_str().unwrap().to_owned();
         site.run(0, &["losses", "--clear"]).code(0);
         let verified = site.spawn(&["snapshot", "verify", &directory]).wait(LONG).code(0);
-        let restored =
-            Site::small(1).started().run(0, &["snapshot", "restore", &directory]).code(0);
+        let other = Site::small(1).started();
+        let restored = other.run(0, &["snapshot", "restore", &directory]).code(0);
+        other.run(0, &["query", "count", "S1"]).code(is_on_record.into());
+        other.run(0, &["query", "count", "S1", "--from=2100-01-01"]).code(0);
         for ended in [made, verified, restored] {
             assert_eq!(ended.stderr.contains("may be incomplete"), is_on_record, "{ended:?}");
         }
@@ -33,10 +35,13 @@ fn snapshot_after_a_loss_says_so_wherever_it_goes() {
 }
 
 #[test]
-fn reads_after_a_loss_fail_if_they_are_asked_to() {
+fn reads_after_a_loss_fail_unless_they_allow_gaps() {
     let mut site = Site::small(1).started();
     feed(&site, 100);
     lose_journal(&mut site);
+    for of_nothing in [&["export"][..], &["query", "trades", "S1"], &["query", "last", "S*"]] {
+        site.run(0, of_nothing).code(1).reports(&["may be lost"]);
+    }
     feed(&site, 100);
     let reads: [&[&str]; 4] = [
         &["query", "count"],
@@ -44,15 +49,54 @@ fn reads_after_a_loss_fail_if_they_are_asked_to() {
         &["replay", "S1"],
         &["watch", "S1", "--from=0", "--limit=1"],
     ];
-    let strictly = |read: &[&str]| site.run(0, &[read, &["--fail-on-loss"]].concat());
     for read in reads {
-        site.run(0, read).code(0).reports(&["may be incomplete"]);
-        let failed = strictly(read).code(1);
-        assert!(failed.stdout.is_empty() && failed.stderr.contains("incomplete"), "{failed:?}");
+        let allowing = site.run(0, &[read, &["--allow-gaps"]].concat());
+        allowing.code(0).reports(&["may be incomplete"]);
+        let failed = site.run(0, read).code(1).reports(&["may be lost", "--allow-gaps"]);
+        assert_eq!(failed.stdout, "");
     }
+    trade(&site, "LATER", "2020-01-02T10:00:00Z", 1);
+    site.run(0, &["query", "count", "LATER"]).code(0);
     site.run(0, &["losses", "--clear"]).code(0);
     for read in reads {
-        strictly(read).code(0);
+        site.run(0, &[read, &["--fail-on-loss"]].concat()).code(0);
+    }
+}
+
+fn trade(site: &Site, symbol: &str, time: &str, price: u32) {
+    let file = site.path().join("trade.csv");
+    fs::write(&file, format!("symbol,time,price,size\n{symbol},{time},{price},1\n"))
+        .expect("a file");
+    site.feed(&file).wait(LONG).code(0);
+}
+
+#[test]
+fn power_cut_spares_other_days_and_new_ticks() {
+    let mut site = journaled(1, "");
+    trade(&site, "A", "2024-08-08T14:00:00Z", 1);
+    trade(&site, "B", "2024-08-08T14:00:00Z", 1);
+    // A restart, so that the first day is no longer among the times that were written last.
+    site.end([0], Signal::TERM);
+    site.start([0]);
+    site.wait_calm();
+    trade(&site, "A", "2024-08-09T14:30:00Z", 2);
+    cut_power(&mut site);
+    site.start([0]);
+    site.wait_calm();
+    let run = |line: &str| site.run(0, &Vec::from_iter(line.split(' ')));
+    let loss = run("losses").code(0).stdout;
+    assert!(loss.contains("from 2024-08-09T14:00:00Z to 2024-08-09T"), "{loss}");
+    for line in ["count A", "last A", "last A B", "last A --count 1", "ohlcv A --from 2024-08-09"] {
+        run(&format!("query {line}")).code(1).reports(&["may be lost"]);
+    }
+    assert_eq!(run("query count A --to 2024-08-09 --csv").code(0).stdout, "symbol,ticks\nA,1\n");
+    run("export --to 2024-08-09").code(0);
+    trade(&site, "A", "2024-08-10T14:00:00Z", 3);
+    for line in ["last A", "last A*", "last A --count 1", "ohlcv A --from 2024-08-10"] {
+        assert_eq!(run(&format!("query {line}")).code(0).stderr, "");
+    }
+    for line in ["last A B", "last A --count 3"] {
+        run(&format!("query {line}")).code(1).reports(&["may be lost"]);
     }
 }
 

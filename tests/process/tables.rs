@@ -13,7 +13,7 @@ use zepto_client::ClientOptions;
 use zepto_tests::harness::{Cluster, Ended, LONG, Site};
 
 const TICKS: &str =
-    "time,symbol,price,size\n2024-08-09T10:00:00,A,10,1\n2024-08-09T10:00:01,A,11,2\n";
+    "time,symbol,price,size\n2024-08-09T10:00:00Z,A,10,1\n2024-08-09T10:00:01Z,A,11,2\n";
 
 /// One node, and the file `ticks.csv` beside it.
 struct Shop(Cluster);

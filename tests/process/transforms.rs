@@ -87,7 +87,7 @@ pub fn replayed(site: &Site, words: &str) -> Vec<String> {
 
 /// What a table has; nothing while the cluster does not answer.
 fn stored(site: &Site, table: &str) -> Vec<String> {
-    sorted(&site.run(site.running()[0], &["export", "--table", table]).stdout)
+    sorted(&site.run(site.running()[0], &["export", "--table", table, "--allow-gaps"]).stdout)
 }
 
 /// Waits until a runner has stored so many lines in a table, and checks them.

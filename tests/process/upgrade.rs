@@ -53,7 +53,8 @@ fn check_symbol(node: &str, name: &str, number: u32) {
     let range = TimeRange::ALL;
     let of = SeriesQuery::Last(KindSet::ALL);
     let ask = QueryKind::Series { table: 0, symbol: name.into(), range, of };
-    let answer = runtime.block_on(client.query(Query { ask, partial: false }, SOON));
+    let answer =
+        runtime.block_on(client.query(Query { ask, partial: false, allows_gaps: true }, SOON));
     let AnswerBody::Series(Some(PartialResult::Last(Some(last)))) = answer.expect("a tick").body
     else {
         panic!("no tick of {name}");
@@ -104,7 +105,7 @@ pub fn assert_refused(node: Ended, release: Release) {
 /// The sorted lines of an export of a table.
 #[track_caller]
 fn export(site: &Site, table: &str) -> Vec<String> {
-    let text = site.run(0, &["export", "--table", table]).code(0).stdout;
+    let text = site.run(0, &["export", "--table", table, "--allow-gaps"]).code(0).stdout;
     let mut lines: Vec<String> = text.lines().map(Into::into).collect();
     lines.sort();
     lines

@@ -24,6 +24,7 @@ const ORDER: &[&str] = &[
     "zepto-snapshot-veto",
     "zepto-apiserver",
     "zepto-cgroup",
+    "zepto-private",
     "zepto-core",
     "zepto-store",
     "zepto-rows",

@@ -323,7 +323,7 @@ def main() -> None:
     # The real book has no beginning.
     warnings.simplefilter("ignore", zepto_client.GapWarning)
     with tempfile.TemporaryDirectory() as name, node(Path(name), "--memory=2GiB") as running:
-        db = zepto_client.connect(running.address, timeout=120, progress=False)
+        db = zepto_client.connect(running.address, timeout=120, progress=False, allow_gaps=True)
         real, session = market.real(args.file), market.generated(5_000_000)
         day = market.stretched(real, repeats=8, days=1)
         market.write_files(Path(name), day, session)

@@ -51,7 +51,7 @@ impl Ask {
                 of: SeriesQuery::Range { after: None, limit: u32::MAX },
             },
         };
-        Query { ask, partial: false }
+        Query { ask, partial: false, allows_gaps: false }
     }
 }
 

@@ -33,8 +33,10 @@ pub struct zepto_account {
     pub parked: u64,
     /// Refused ticks by reason.
     pub refused_by: [u64; ZEPTO_REFUSALS],
+    /// Those of the refused ticks that no earlier `zepto_flush` has reported. Since 1.18.
+    pub newly_refused: u64,
 }
-extensible!(zepto_account = 240);
+extensible!(zepto_account = 248, at first 240);
 
 /// Returns the outcome of all ticks so far. [owner's thread] [callback-safe]
 ///
@@ -46,14 +48,15 @@ pub unsafe extern "C" fn zepto_account_get(
     account: *mut zepto_account,
 ) -> zepto_status {
     let body = |producer: &mut TickProducer| {
+        let newly_refused = producer.refused_since_flush();
         // SAFETY: guaranteed by the caller.
-        unsafe { sized::write(account, &account_of(&producer.account())) }
+        unsafe { sized::write(account, &account_of(&producer.account(), newly_refused)) }
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_producer(producer, core::ptr::null_mut(), body) }
 }
 
-pub(crate) fn account_of(account: &Account) -> zepto_account {
+pub(crate) fn account_of(account: &Account, newly_refused: u64) -> zepto_account {
     let mut refused_by = [0; ZEPTO_REFUSALS];
     for (reason, count) in &account.refused {
         refused_by[usize::from(reason.code()).min(ZEPTO_REFUSALS - 1)] += count;
@@ -70,6 +73,7 @@ pub(crate) fn account_of(account: &Account) -> zepto_account {
         in_flight: account.in_flight,
         parked: account.parked,
         refused_by,
+        newly_refused,
     }
 }
 

@@ -23,6 +23,9 @@ pub const ZEPTO_CLIENT_NO_SHARED_MEMORY: u32 = 1;
 /// Producers and subscribers use UCX with nodes that allow it. Only this loads UCX into a client;
 /// `zepto_node_open` names the variables to set. Since 1.12.
 pub const ZEPTO_CLIENT_UCX: u32 = 2;
+/// Reads give what there is instead of `ZEPTO_E_GONE`, if their ticks may be lost or their book has
+/// a gap, a mixture or no beginning. `zepto_gaps_get` and the `ZEPTO_FLAW_*` tell. Since 1.18.
+pub const ZEPTO_CLIENT_ALLOW_GAPS: u32 = 4;
 
 /// Default time to find a member that answers.
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
@@ -113,6 +116,7 @@ struct Connect {
     options: ClientOptions,
     within: Duration,
     has_ucx: bool,
+    allows_gaps: bool,
 }
 
 impl Connect {
@@ -136,7 +140,9 @@ impl Connect {
         let name = unsafe { options.name.read("name") }?;
         // SAFETY: guaranteed by the caller.
         let secret_file = unsafe { options.secret_file.read("secret_file") }?;
-        if options.flags & !(ZEPTO_CLIENT_NO_SHARED_MEMORY | ZEPTO_CLIENT_UCX) != 0
+        if options.flags
+            & !(ZEPTO_CLIENT_NO_SHARED_MEMORY | ZEPTO_CLIENT_UCX | ZEPTO_CLIENT_ALLOW_GAPS)
+            != 0
             || options.reserved != 0
         {
             let text = "flags or reserved fields that this version of the library does not know";
@@ -148,7 +154,12 @@ impl Connect {
             ns => Duration::from_nanos(ns),
         };
         let has_ucx = options.flags & ZEPTO_CLIENT_UCX != 0;
-        Ok(Self { has_ucx, ..Self::new(seeds, name, shared_memory, secret_file, within)? })
+        let allows_gaps = options.flags & ZEPTO_CLIENT_ALLOW_GAPS != 0;
+        Ok(Self {
+            has_ucx,
+            allows_gaps,
+            ..Self::new(seeds, name, shared_memory, secret_file, within)?
+        })
     }
 
     fn new(
@@ -172,7 +183,7 @@ impl Connect {
         let secret = secret.transpose().map_err(Failure::invalid)?;
         let name = if name.is_empty() { "libzepto" } else { name };
         let options = ClientOptions { seeds, name: name.into(), shared_memory, secret };
-        Ok(Self { options, within, has_ucx: false })
+        Ok(Self { options, within, has_ucx: false, allows_gaps: false })
     }
 
     fn connect(self) -> Result<zepto_client, Failure> {
@@ -188,6 +199,7 @@ impl Connect {
         let runtime = runtime.map_err(|error| Failure::new(ZEPTO_E_IO, error))?;
         let connected = async {
             let client = Client::connect_patiently(self.options, self.within).await?;
+            let client = if self.allows_gaps { client.allowing_gaps() } else { client };
             if self.has_ucx { client.over_ucx().await } else { Ok(client) }
         };
         let client = match runtime.block_on(signals::blocked_in_polls(connected)) {
@@ -262,7 +274,9 @@ pub unsafe extern "C" fn zepto_client_open_toml(
             &config.secret_file,
             within,
         )?;
-        out.put(Connect { has_ucx: config.ucx, ..request }.connect()?)
+        out.put(
+            Connect { has_ucx: config.ucx, allows_gaps: config.allow_gaps, ..request }.connect()?,
+        )
     };
     // SAFETY: guaranteed by the caller.
     unsafe { call(None, error, body) }
@@ -281,6 +295,8 @@ struct ClientConfig {
     shared_memory: bool,
     #[serde(default)]
     ucx: bool,
+    #[serde(default)]
+    allow_gaps: bool,
     connect_timeout_ms: Option<u64>,
 }
 

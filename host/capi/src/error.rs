@@ -64,6 +64,11 @@ impl From<ClientError> for Failure {
             ClientError::Unknown(_) | ClientError::NotReady(_) => ZEPTO_E_TIMEOUT,
             ClientError::Protocol(_) => ZEPTO_E_VERSION,
             ClientError::Denied(_) => ZEPTO_E_DENIED,
+            ClientError::Gap(why) => {
+                let text =
+                    format!("{why}; a client with ZEPTO_CLIENT_ALLOW_GAPS gets what there is");
+                return Self::new(ZEPTO_E_GONE, text);
+            }
             ClientError::Unsupported(_) => ZEPTO_E_UNSUPPORTED,
             _ => ZEPTO_E_INTERNAL,
         };

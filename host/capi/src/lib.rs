@@ -10,6 +10,7 @@ pub mod account;
 pub mod arrow;
 pub mod bars;
 pub mod client;
+mod closing;
 pub mod delete;
 pub mod error;
 pub mod event;

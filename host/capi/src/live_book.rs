@@ -12,7 +12,7 @@ use ::zepto_client::market::{BookState, LiveBook};
 
 /// It is the book of all ticks so far. Since 1.17.
 pub const ZEPTO_LIVE_COMPLETE: u32 = 1;
-/// The stored ticks lack the beginning of the book, so it may lack levels. Since 1.17.
+/// The stored ticks lack the beginning of the book or later changes. Since 1.17.
 pub const ZEPTO_LIVE_LACKS_BEGINNING: u32 = 2;
 /// The book may be wrong, after a deletion, a gap or a tick from the past. `ZEPTO_EVENT_REBUILT`
 /// follows. Since 1.17.
@@ -21,6 +21,8 @@ pub const ZEPTO_LIVE_REBUILDING: u32 = 3;
 pub const ZEPTO_LIVE_INTERRUPTED: u32 = 4;
 /// The ticks give no book, so it is empty. `zepto_book_get` says why. Since 1.17.
 pub const ZEPTO_LIVE_INVALID: u32 = 5;
+/// The book has the prices of two sources that do not fit together. Since 1.18.
+pub const ZEPTO_LIVE_MIXED: u32 = 6;
 
 /// A book of a subscriber. It is valid until the next `zepto_subscriber_next`, or during the call
 /// of a callback. Do not free it.
@@ -86,6 +88,7 @@ pub unsafe extern "C" fn zepto_live_book_state(book: *const zepto_live_book) -> 
     unsafe { book.cast::<LiveBook>().as_ref() }.map_or(0, |live| match live.state() {
         BookState::Complete => ZEPTO_LIVE_COMPLETE,
         BookState::LacksBeginning => ZEPTO_LIVE_LACKS_BEGINNING,
+        BookState::Mixed => ZEPTO_LIVE_MIXED,
         BookState::Rebuilding => ZEPTO_LIVE_REBUILDING,
         BookState::Interrupted => ZEPTO_LIVE_INTERRUPTED,
         _ => ZEPTO_LIVE_INVALID,

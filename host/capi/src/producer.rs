@@ -2,7 +2,7 @@
 //! that thread detaches it. Other threads get an error status.
 
 use crate::account::{account_of, zepto_account};
-use crate::client::{self, Shared, release, zepto_client};
+use crate::client::{self, Shared, zepto_client};
 use crate::error::{Failure, check_flags, zepto_error};
 use crate::handle::{HandleState, Out, call, catch_panic, get, not_in_callback, slice};
 use crate::polled;
@@ -10,7 +10,7 @@ use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::text::zepto_str;
 use crate::tick::zepto_tick;
-use ::zepto_client::producer::IngestError;
+use ::zepto_client::producer::{IngestError, Unstored};
 use ::zepto_client::{Client, Durability, ProducerOptions, TickProducer};
 use core::cell::UnsafeCell;
 use core::sync::atomic::{AtomicU64, Ordering};
@@ -52,9 +52,9 @@ pub struct zepto_producer {
     pub(crate) state: HandleState,
     /// The thread that owns the producer; 0 is none.
     owner: AtomicU64,
-    producer: UnsafeCell<TickProducer>,
+    pub(crate) producer: UnsafeCell<TickProducer>,
     /// Keeps the threads of the client running.
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 /// Identifies this thread among all running threads.
@@ -138,6 +138,10 @@ pub(crate) fn status_of(error: IngestError) -> zepto_status {
         IngestError::Malformed | IngestError::Position => ZEPTO_E_INVALID,
         _ => ZEPTO_E_INTERNAL,
     }
+}
+
+pub(crate) fn failure_of(unstored: Unstored) -> Failure {
+    Failure::new(if unstored.unknown > 0 { ZEPTO_E_TIMEOUT } else { ZEPTO_E_REFUSED }, unstored)
 }
 
 /// Opens a producer; `options` may be NULL. Ticks go to the owner of their partition, over shared
@@ -421,8 +425,9 @@ pub unsafe extern "C" fn zepto_poll(producer: *mut zepto_producer) -> zepto_stat
 }
 
 /// Sends the ticks that were taken, and waits until each is acknowledged or refused. Returns
-/// `ZEPTO_OK` even if some were refused: see `account`, which may be NULL. Returns
-/// `ZEPTO_E_TIMEOUT` if some are still open at the deadline. [owner's thread] [not callback-safe]
+/// `ZEPTO_E_TIMEOUT` if some are still open at the deadline, and otherwise `ZEPTO_E_REFUSED` if
+/// some were refused since the flush before. `account`, which may be NULL, has the counts in both
+/// cases. [owner's thread] [not callback-safe]
 ///
 /// # Safety
 /// `producer` must be a valid handle, `account` NULL or writable with `struct_size` set.
@@ -434,16 +439,21 @@ pub unsafe extern "C" fn zepto_flush(
 ) -> zepto_status {
     let body = |producer: &mut TickProducer| {
         not_in_callback()?;
+        let reported = producer.account().refused_total() - producer.refused_since_flush();
         let done = polled::if_long(Duration::from_nanos(timeout_ns), |time| producer.flush(time));
+        let mut refused = done.refused_total() - reported;
         if !account.is_null() {
             // SAFETY: guaranteed by the caller.
-            unsafe { sized::write(account, &account_of(&done)) }?;
+            unsafe { sized::write(account, &account_of(&done, refused)) }?;
+            // SAFETY: it was just written.
+            let seen = unsafe { sized::read(account) }?;
+            // An account without this field is of a header that reports refusals by its counts.
+            refused = seen.newly_refused;
         }
-        if done.is_final() {
-            return Ok(());
+        match (Unstored { refused, unknown: done.in_flight + done.parked }) {
+            Unstored { refused: 0, unknown: 0 } => Ok(()),
+            unstored => Err(failure_of(unstored)),
         }
-        let text = format!("{} ticks in flight, {} parked", done.in_flight, done.parked);
-        Err(Failure::new(ZEPTO_E_TIMEOUT, text))
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_producer(producer, core::ptr::null_mut(), body) }
@@ -518,49 +528,6 @@ pub unsafe extern "C" fn zepto_producer_detach(producer: *mut zepto_producer) ->
     }
     producer.owner.store(0, Ordering::Release);
     ZEPTO_OK
-}
-
-/// Closes a producer, which must still be freed. Ticks without an acknowledgement may be lost:
-/// flush first. [owner's thread] [callback-safe]
-///
-/// # Safety
-/// `producer` must be a valid handle.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn zepto_producer_close(producer: *mut zepto_producer) -> zepto_status {
-    // SAFETY: guaranteed by the caller.
-    let Some(producer) = (unsafe { producer.as_ref() }) else { return ZEPTO_E_INVALID };
-    if let Err(status) = producer.acquire() {
-        return status;
-    }
-    producer.state.close();
-    ZEPTO_OK
-}
-
-/// Frees a producer that no thread is using. Ticks without an acknowledgement may be lost: flush
-/// first. [any thread] [not callback-safe]
-///
-/// # Safety
-/// `producer` must be NULL or a valid handle, and must not be used afterwards.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn zepto_producer_free(producer: *mut zepto_producer) -> zepto_status {
-    if producer.is_null() {
-        return ZEPTO_OK;
-    }
-    if let Err(failure) = not_in_callback() {
-        return failure.status;
-    }
-    // SAFETY: guaranteed by the caller; the pointer comes from `Box::into_raw`.
-    let opened = *unsafe { Box::from_raw(producer) };
-    let freed = catch_panic(None, || {
-        let zepto_producer { state, producer, shared, .. } = opened;
-        if state.is_same_process() {
-            drop(producer);
-        } else {
-            core::mem::forget(producer);
-        }
-        release(&state, shared);
-    });
-    freed.map_or(ZEPTO_E_PANIC, |()| ZEPTO_OK)
 }
 
 /// Runs the body of a function that takes a producer.

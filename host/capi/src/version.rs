@@ -3,7 +3,7 @@
 /// Major version of the interface: incompatible, with another file name of the library.
 pub const ZEPTO_ABI_MAJOR: u32 = 1;
 /// Minor version of the interface: adds functions and fields.
-pub const ZEPTO_ABI_MINOR: u32 = 17;
+pub const ZEPTO_ABI_MINOR: u32 = 18;
 
 const TEXT: &str = concat!(env!("CARGO_PKG_VERSION"), "\0");
 

@@ -15,6 +15,7 @@ const SOURCES: &[&str] = &[
     "price",
     "client",
     "producer",
+    "closing",
     "account",
     "refusal",
     "named",

@@ -161,6 +161,14 @@ pub struct RunArgs {
     /// Allow other machines to connect although there is no cluster secret
     #[arg(long)]
     insecure_bind: bool,
+    /// Without a secret, serve this user of the machine besides the node's own, its group and root:
+    /// a name, a number, @GROUP, or '*'; may be repeated
+    #[arg(long, value_name = "USER")]
+    allow_user: Vec<String>,
+    /// Name under which an admin port on loopback answers, besides localhost and addresses; may be
+    /// repeated
+    #[arg(long, value_name = "NAME")]
+    allow_host: Vec<String>,
     /// How long a node that is not in a cluster yet tries to reach a seed
     #[arg(long, value_name = "MS")]
     join_timeout_ms: Option<u64>,
@@ -258,6 +266,8 @@ impl RunArgs {
         config.ucx_clients |= self.ucx_clients;
         config.prefault |= self.prefault;
         config.insecure_bind |= self.insecure_bind;
+        config.allow_users.extend_from_slice(&self.allow_user);
+        config.allow_hosts.extend_from_slice(&self.allow_host);
         Ok(())
     }
 }

@@ -71,7 +71,7 @@ impl Command {
     /// Runs the command. The future is boxed so that its code is compiled with the library.
     pub fn run(self) -> Pin<Box<dyn Future<Output = Result<(), Failure>>>> {
         Box::pin(async {
-            match self {
+            let ended = match self {
                 Self::Demo(args) => zepto_demo::run(args).await,
                 Self::Feed(args) => feed::run(args).await,
                 Self::Query(args) => query::run(args).await,
@@ -101,7 +101,8 @@ impl Command {
                 Self::Plugin(args) => plugin::plugin(args).await,
                 Self::Access(args) => access::run(args),
                 Self::Whoami(args) => access::whoami(args).await,
-            }
+            };
+            ended.map_err(crate::gaps::with_flag)
         })
     }
 }

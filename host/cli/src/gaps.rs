@@ -1,24 +1,32 @@
-//! Warnings about answers that may lack ticks: lost ones, and those that an automatic restore has
-//! not brought back yet.
+//! Answers that may lack ticks, or come from a flawed book. They fail, unless the user allows them.
 
 use clap::Args;
 use zepto_client::Client;
-use zepto_client::query::{FailedCheck, Series};
+use zepto_client::query::Series;
 use zepto_console::failure::{Cause, Failure};
 use zepto_console::remark;
 
-/// The flag.
+/// The flags.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct GapArgs {
-    /// Fail instead of warning if ticks may be missing because the cluster has lost some
+    /// Give what there is, with a warning, if ticks may be lost or a book has a gap, a mixture or
+    /// no beginning
     #[arg(long)]
-    pub fail_on_loss: bool,
+    pub allow_gaps: bool,
+    /// Fail in these cases [default]
+    #[arg(long, conflicts_with = "allow_gaps")]
+    fail_on_loss: bool,
 }
 
 impl GapArgs {
-    /// Runs `work`, which reads `series` or else any series, and looks for gaps before and after
-    /// it. A gap is a warning, or with `--fail-on-loss` an error that begins with `doing`. `result`
-    /// is what the message calls the output, such as "answer".
+    /// The client for the reads of the command.
+    pub fn client(self, client: &Client) -> Client {
+        if self.allow_gaps { client.allowing_gaps() } else { client.clone() }
+    }
+
+    /// Runs `work`, which reads `series` or else any series. If gaps are allowed, it warns of those
+    /// before and after the work; otherwise the nodes refuse. An error begins with `doing`.
+    /// `result` is what a warning calls the output, such as "answer".
     pub async fn check<T>(
         self,
         client: &Client,
@@ -27,32 +35,25 @@ impl GapArgs {
         result: &str,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
+        if !self.allow_gaps {
+            return work.await;
+        }
         let check = client.check_gaps(series).await.map_err(|e| Failure::of_client(doing, &e))?;
         // A known gap comes first, because the output may end early.
-        self.report(Ok(check.known.clone()), doing, result)?;
+        check.known.iter().for_each(|why| warn(result, why));
         let done = work.await?;
-        self.report(check.try_end().await, doing, result)?;
+        check.end().await.iter().for_each(|why| warn(result, why));
         Ok(done)
     }
+}
 
-    /// Warns of what a check has found, or fails as [`Self::check`] does.
-    pub fn report(
-        self,
-        found: Result<Option<String>, FailedCheck>,
-        doing: &str,
-        result: &str,
-    ) -> Result<(), Failure> {
-        let failure = match found {
-            Ok(None) => return Ok(()),
-            Ok(Some(why)) => Failure::Because(Cause::Gap, incomplete(result, &why)),
-            // Unlike a gap, this may pass.
-            Err(failed) => Failure::Failed(incomplete(result, &failed.to_string())),
-        };
-        if self.fail_on_loss {
-            return Err(failure.during(doing));
+/// Adds the flag that helps to the error of a command.
+pub fn with_flag(failure: Failure) -> Failure {
+    match failure {
+        Failure::Because(Cause::Gap, why) => {
+            Failure::Because(Cause::Gap, format!("{why}; --allow-gaps gives what there is"))
         }
-        warn(&failure.to_string());
-        Ok(())
+        failure => failure,
     }
 }
 
@@ -61,29 +62,11 @@ impl GapArgs {
 pub async fn warn_afterwards(client: &Client, result: &str) {
     match client.check_gaps(None).await.map(|check| check.known) {
         Ok(None) => {}
-        Ok(Some(why)) => warn(&incomplete(result, &why)),
-        Err(error) => warn(&FailedCheck::from(error).to_string()),
+        Ok(Some(why)) => warn(result, &why),
+        Err(error) => remark!("zepto-host: warning: the check for lost ticks failed: {error}"),
     }
 }
 
-fn incomplete(result: &str, why: &str) -> String {
-    format!("the {result} may be incomplete: {why}")
-}
-
-fn warn(text: &str) {
-    remark!("zepto-host: warning: {text}");
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use zepto_client::ClientError;
-
-    #[test]
-    fn failed_check_is_no_gap() {
-        let report = |found| GapArgs { fail_on_loss: true }.report(found, "query", "answer");
-        let failed = ClientError::Unreachable("h:1".into()).into();
-        assert!(matches!(report(Err(failed)), Err(Failure::Failed(_))));
-        assert!(matches!(report(Ok(Some("lost".into()))), Err(Failure::Because(Cause::Gap, _))));
-    }
+fn warn(result: &str, why: &str) {
+    remark!("zepto-host: warning: the {result} may be incomplete: {why}");
 }

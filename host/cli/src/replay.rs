@@ -97,6 +97,7 @@ pub async fn run(args: ReplayArgs) -> Result<(), Failure> {
 
 async fn replay(args: &ReplayArgs, client: &Client, times: TimeRange) -> Result<(), Failure> {
     let cluster = &args.cluster;
+    let client = &args.gaps.client(client);
     let chosen =
         cluster.explain("replay", ChosenTable::find(client, args.selection.table()).await)?;
     let table = chosen.number;

@@ -110,8 +110,7 @@ impl ChosenTable {
     /// Asks the cluster, unless it is table 0.
     pub async fn find(client: &Client, table: &TableRef) -> Result<Self, ClientError> {
         let number = client.table_number(table).await?;
-        // The answer for a name has just come.
-        Ok(Self { number, with_fields: client.recent_table_with_fields(number).await? })
+        Ok(Self { number, with_fields: client.table_with_fields(number).await? })
     }
 
     /// As [`Self::find`]. An identity does not see the fields of a table that it may not read, so a

@@ -171,7 +171,7 @@ async fn show(table: &TableRef, cluster: &ClusterArgs) -> Result<(), Failure> {
     let name = all.numbered(number).map(|it| &it.name);
     let fields = all.numbered(number).map(|it| it.fields.clone()).unwrap_or_default();
     let (count, unit, more) = if fields.is_empty() {
-        let totals = cluster.explain(WHAT, client.totals().await)?;
+        let totals = cluster.explain(WHAT, client.allowing_gaps().totals().await)?;
         (totals.tables.get(&number).copied().unwrap_or_default(), "tick", String::new())
     } else {
         let rows = client.count_rows(Selection { table: number, ..Selection::of(Symbols::All) });

@@ -103,6 +103,7 @@ impl From<&ClientError> for Failure {
                 "{error}; `zepto-host status` shows which members are missing"
             )),
             ClientError::Denied(_) => Self::Because(Cause::Denied, error.to_string()),
+            ClientError::Gap(_) => Self::Because(Cause::Gap, error.to_string()),
             ClientError::Refused { reason: Refusal::UnknownSymbol, .. } => {
                 Self::Because(Cause::UnknownSymbol, error.to_string())
             }

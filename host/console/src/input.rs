@@ -92,9 +92,12 @@ pub struct InputArgs {
     /// refusing them
     #[arg(long)]
     pub round: bool,
-    /// Keep all levels of mbp-10 and of files with a column for each level, not only the best
+    /// Keep all levels of mbp-10 and of files with a column for each level [default]
     #[arg(long)]
     pub depth: bool,
+    /// Keep only the best prices of such files
+    #[arg(long, conflicts_with = "depth")]
+    pub best_only: bool,
     /// Vendor of a file whose header does not show it: alpaca, binance, bitmex, bybit, coinbase,
     /// databento, dukascopy, histdata, kraken, massive, mt5, okx, tardis, taq
     #[arg(long = "format", value_name = "VENDOR", value_parser = parse_vendor)]
@@ -135,6 +138,7 @@ impl InputArgs {
             keeps_first_word: false,
             drops_extras: false,
             depth: self.depth,
+            best_only: self.best_only,
             rules: zepto_feed::Rules::Current,
             marks_repeats: false,
         }

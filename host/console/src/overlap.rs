@@ -85,11 +85,9 @@ pub fn would_replace(ticks: Option<u64>, are_rows: bool) -> String {
 fn narrowed(Narrowed { input, times }: &Narrowed) -> String {
     format!(
         "{input} replaces the times from {} to {}; ticks of other files lie among its rows, and \
-         stay; {} and {} name the times outright",
+         stay",
         show_time(*times.start()),
-        show_time(*times.end()),
-        Flag::Named("replace-from"),
-        Flag::Named("replace-to")
+        show_time(*times.end())
     )
 }
 
@@ -173,8 +171,9 @@ pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
         (
             counts.deleted_since.rows(),
             format!(
-                "that an earlier feed had stored stayed deleted or replaced; {} brings back what \
-                 is missing, and {} sends all rows",
+                "that an earlier feed had stored stayed deleted or replaced; {} takes back a \
+                 replacement, {} adds what is missing beside what is there, and {} sends all rows",
+                Flag::With("overlap", "replace"),
                 Flag::With("overlap", "skip"),
                 Flag::On("again")
             ),

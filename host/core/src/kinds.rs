@@ -1,7 +1,18 @@
 //! Sets of tick kinds.
 
 use serde::{Deserialize, Serialize};
-use zepto_abi::Kind;
+use zepto_abi::{Kind, Tick};
+
+/// The first of the 64 kinds that the ticks of rows have.
+pub const ROW_HEAD: u8 = 64;
+/// The flag that tells the ticks of rows from others of these kinds.
+pub const OF_ROW: u8 = 1 << 6;
+
+/// Whether a tick belongs to a row. Its receive time and its user words are then values of fields.
+#[inline]
+pub fn is_of_row(tick: &Tick) -> bool {
+    tick.kind & 0xc0 == ROW_HEAD && tick.flags & OF_ROW != 0
+}
 
 /// A set of tick kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -39,6 +39,7 @@ pub mod journaled;
 pub mod kinds;
 pub mod limits;
 pub mod lock;
+pub mod lost_times;
 pub mod packed;
 pub mod partitions;
 pub mod progress;

@@ -64,6 +64,13 @@ pub struct Sale {
 impl Conditions {
     /// A report on the tapes has room for this many.
     pub const CODES_MAX: usize = 4;
+
+    /// Whether the trade is that of a market's closing auction.
+    pub fn is_closing_print(&self) -> bool {
+        // Massive has two numbers for it, which are stored plus one.
+        let closing: &[u8] = if self.are_numbers { &[8 + 1, 19 + 1] } else { b"6" };
+        self.codes.iter().any(|code| closing.contains(code))
+    }
 }
 
 impl Sale {

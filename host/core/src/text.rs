@@ -34,3 +34,17 @@ pub fn shell_word(name: &str) -> String {
     // The only error is a zero byte, which this quoter takes.
     shlex::Quoter::new().allow_nul(true).quote(name).unwrap_or_default().into_owned()
 }
+
+/// A span of time that has its start and not its end.
+pub fn times(times: core::ops::Range<u64>) -> String {
+    match times.start {
+        0 => format!("before {}", time(times.end)),
+        start => format!("from {} to {}", time(start), time(times.end)),
+    }
+}
+
+/// A point in time, in UTC and with the digits that it needs.
+pub fn time(time_ns: u64) -> String {
+    let time = jiff::Timestamp::from_nanosecond(time_ns.into());
+    time.map_or_else(|_| time_ns.to_string(), |time| time.to_string())
+}

@@ -120,6 +120,8 @@ fn invitation(args: &DemoArgs, nodes: &[ServingNode], gateway: &str) -> String {
 
 async fn send_market(client: &Client, mut market: Vec<Instrument>) -> Result<Infallible, Failure> {
     let mut producer = client.producer(ProducerOptions::default());
+    // The nodes end with it.
+    producer.waive_last_flush();
     let clock = Real::new();
     let mut now_ns = clock.wall_ns();
     let mut ticks = Vec::new();

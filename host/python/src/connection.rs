@@ -52,11 +52,6 @@ impl GapCheck {
 }
 
 impl Connection {
-    fn with(watchdog: Watchdog, timeout: Duration) -> Self {
-        let spare = ProcessLocal::new(SpareProducer::default());
-        Self { spare, watchdog: ProcessLocal::new(watchdog), timeout }
-    }
-
     pub(crate) fn client(&self) -> PyResult<&Client> {
         Ok(&self.watchdog()?.client)
     }
@@ -100,6 +95,7 @@ impl Connection {
         seeds: Vec<String>,
         secret_file: Option<PathBuf>,
         timeout_s: Option<f64>,
+        allows_gaps: bool,
     ) -> PyResult<Self> {
         let limit = timeout_s.map(seconds);
         let timeout = limit.unwrap_or(TIMEOUT_DEFAULT);
@@ -110,7 +106,9 @@ impl Connection {
         let is_silent = |error: &_| is_unavailable(error) && begun.elapsed() > SILENT_AFTER;
         let connect = || Client::connect(options.clone(), timeout);
         let client = call(py, retry(timeout, is_silent, connect))?;
-        Ok(Self::with(Watchdog { client: client.within(timeout), limit }, timeout))
+        let client = if allows_gaps { client.allowing_gaps() } else { client };
+        let watchdog = ProcessLocal::new(Watchdog { client: client.within(timeout), limit });
+        Ok(Self { spare: ProcessLocal::new(SpareProducer::default()), watchdog, timeout })
     }
 
     /// The addresses of the members that run.
@@ -139,20 +137,6 @@ impl Connection {
     fn check_gaps(&self, py: Python<'_>, filter: Filter) -> PyResult<GapCheck> {
         let series = filter.plain_series();
         Ok(GapCheck(ProcessLocal::new(self.ask(py, |client| client.check_gaps(series.as_ref()))?)))
-    }
-
-    /// This connection for one call about one name, after which `noted_gap` stands in for a check
-    /// of gaps. `None` for other filters.
-    fn noting_gaps(&self, filter: Filter) -> PyResult<Option<Self>> {
-        let Some(series) = filter.plain_series() else { return Ok(None) };
-        let Watchdog { client, limit } = self.watchdog()?;
-        let watchdog = Watchdog { client: client.noting_gaps(series), limit: *limit };
-        Ok(Some(Self::with(watchdog, self.timeout)))
-    }
-
-    fn noted_gap(&self, py: Python<'_>, has_answer: bool) -> PyResult<Option<String>> {
-        let noted = wait(py, self.client()?.noted_gap(has_answer))?;
-        Ok(noted.unwrap_or_else(|failed| Some(failed.to_string())))
     }
 
     fn symbols(&self, py: Python<'_>, pattern: &str) -> PyResult<Vec<String>> {

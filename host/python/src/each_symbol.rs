@@ -4,6 +4,7 @@ use crate::connection::Connection;
 use crate::market::{Answer, of_book_in, warnings};
 use crate::position::text_of;
 use crate::readers::{Ending, Reader, Rows};
+use crate::room::Room;
 use crate::values::{Filter, batch, late};
 use futures_util::{StreamExt, stream};
 use pyo3::prelude::*;
@@ -65,6 +66,7 @@ pub(crate) fn gather<R: Reader, F: Future<Output = Result<R, MarketError>> + Sen
     let (open, convert) = (&open, &convert);
     let all = connection.ask(py, |client| async move {
         let client = filter.counting(client);
+        let room = &Room::default();
         let mut all = Answers::default();
         let (client, each) = match asked {
             Asked::One(series) => (client, vec![series.clone()]),
@@ -77,7 +79,7 @@ pub(crate) fn gather<R: Reader, F: Future<Output = Result<R, MarketError>> + Sen
         let begin = move |series: Series| {
             let symbol = series.symbol.clone();
             let reader = Box::pin(open(client.clone(), Series { kinds: filter.kinds, ..series }));
-            async move { (read(&symbol, reader, convert).await, symbol) }
+            async move { (read(&symbol, reader, convert, room).await, symbol) }
         };
         let mut each = stream::iter(each).map(begin).buffered(AT_ONCE);
         while let Some((one, symbol)) = each.next().await {
@@ -124,10 +126,12 @@ async fn read<R: Reader>(
     symbol: &str,
     opening: impl Future<Output = Result<R, MarketError>>,
     convert: &impl Fn(&R::Rows) -> Result<RecordBatch, ArrowError>,
+    room: &Room,
 ) -> Result<Read<R::Rows>, MarketError> {
     let mut reader = opening.await?;
     let mut batches = Batches::default();
     while let Some(rows) = reader.page().await? {
+        room.take(rows.times_ns().len() as u64)?;
         batches.add(symbol, rows, convert);
         // Pages of filled intervals need no request, so nothing else would let Ctrl-C in.
         tokio::task::yield_now().await;

@@ -8,6 +8,7 @@ use zepto_client::{ClientError, Refusal};
 import_exception!(zepto_client.errors, Error);
 import_exception!(zepto_client.errors, DeniedError);
 import_exception!(zepto_client.errors, ForkError);
+import_exception!(zepto_client.errors, GapError);
 import_exception!(zepto_client.errors, InputError);
 import_exception!(zepto_client.errors, RefusedError);
 import_exception!(zepto_client.errors, TicksGoneError);
@@ -39,7 +40,7 @@ pub(crate) fn may_return(error: &ClientError) -> bool {
 }
 
 pub(crate) fn of_client(error: ClientError) -> PyErr {
-    use ClientError::{Denied, Refused, Unreachable, Unsupported};
+    use ClientError::{Denied, Gap, Refused, Unreachable, Unsupported};
     let text = error.to_string();
     let made = match &error {
         Unreachable(_) => UnavailableError::new_err(format!(
@@ -54,6 +55,9 @@ pub(crate) fn of_client(error: ClientError) -> PyErr {
         Refused { reason: Refusal::Malformed, .. } => InputError::new_err(text),
         Refused { .. } => with(RefusedError::new_err(text), "is_transient", error.is_transient()),
         Denied(_) => DeniedError::new_err(format!("{text}; check secret_file of connect()")),
+        Gap(_) => {
+            GapError::new_err(format!("{text}; connect(allow_gaps=True) gives what there is"))
+        }
         Unsupported(_) => UnsupportedError::new_err(text),
         _ => Error::new_err(text),
     };

@@ -12,6 +12,7 @@ mod frame;
 mod market;
 mod position;
 mod readers;
+mod room;
 mod rows;
 mod runtime;
 mod scan;

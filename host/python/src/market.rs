@@ -4,6 +4,7 @@ use crate::connection::Connection;
 use crate::each_symbol::{Gathered, gather};
 use crate::errors::{InputError, invalid, of_argument, of_scan};
 use crate::position::{Positions, text_of};
+use crate::room::check_intervals;
 use crate::rows::{Joiner, batch_of};
 use crate::runtime::{ProcessLocal, wait};
 use crate::timeout::Watchdog;
@@ -150,6 +151,7 @@ pub(crate) fn quotes(
     book: Option<&str>,
 ) -> PyResult<Answer> {
     let (every, zone) = intervals.as_ref().map(calendar).transpose()?.unzip();
+    every.iter().try_for_each(|it| check_intervals(filter.times(), it)).map_err(of_scan)?;
     let book = book_kind(book)?;
     let open = |client: Client, series: Series| {
         let options = QuoteOptions { book, every: every.clone(), limit: None };
@@ -170,6 +172,7 @@ pub(crate) fn depths(
     book: Option<&str>,
 ) -> PyResult<Answer> {
     let (every, zone) = calendar(&intervals)?;
+    check_intervals(filter.times(), &every).map_err(of_scan)?;
     let options = DepthOptions { book: book_kind(book)?, levels, limit: None };
     let open = |client: Client, series: Series| {
         let times = filter.times();
@@ -240,6 +243,9 @@ pub(crate) fn bars(
         limit: None,
     };
     let (calendar, zone) = calendar(&intervals)?;
+    if fill.is_some() {
+        check_intervals(filter.times(), &calendar).map_err(of_scan)?;
+    }
     let open = |client: Client, series: Series| {
         let times = filter.times();
         let calendar = calendar.clone();

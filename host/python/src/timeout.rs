@@ -46,7 +46,8 @@ impl Watchdog {
             };
             let served = async {
                 sleep(ASK_AFTER).await;
-                timeout(limit, retry(Duration::MAX, is_unavailable, || self.client.cut())).await
+                let client = self.client.allowing_gaps();
+                timeout(limit, retry(Duration::MAX, is_unavailable, || client.cut())).await
             };
             tokio::select! {
                 () = moved => {}

@@ -12,7 +12,7 @@ import pyarrow as pa
 import pytest
 import zepto_client
 from support import assert_same, generate, one, shared, until
-from zepto_client import GapWarning, WriteError, WriteWarning
+from zepto_client import GapError, GapWarning, WriteError, WriteWarning
 
 MANY = [f"S{number}" for number in range(24)]
 
@@ -69,18 +69,31 @@ def test_full_node_refuses_rows_and_the_same_call_completes_them(cluster):
     assert_same(db.ticks(), table)
 
 
-def test_lost_ticks_become_warnings(cluster):
+@pytest.mark.filterwarnings("ignore::zepto_client.InterruptionWarning")
+def test_lost_ticks_are_errors_unless_gaps_are_allowed(cluster):
     db = cluster.start("--journal", "off")
     db.write(one())
-    earlier, subscription = db.ticks("ES"), db.subscribe("ES")
+    lenient = zepto_client.connect(cluster.nodes[0].address, allow_gaps=True)
+    earlier, strict, subscription = lenient.ticks("ES"), db.subscribe("ES"), lenient.subscribe("ES")
     cluster.nodes[0].kill()
     cluster.nodes[0].start()
     with pytest.warns(zepto_client.ZeptoWarning) as seen:
         until(lambda: subscription.get(0.1) or GapWarning in [it.category for it in seen])
+    with pytest.raises(GapError, match="begun again"):
+        until(lambda: strict.get(0.1))
     assert "begun again" in str(seen.pop(GapWarning).message)
-    for call in (db.ticks, db.vwap, db.last, db.ohlcv, db.summary, lambda _: db.sql("from ticks")):
+    for read in (
+        lambda db: db.ticks("ES").to_arrow(),
+        lambda db: db.vwap("ES"),
+        lambda db: db.last("ES"),
+        lambda db: db.ohlcv("ES"),
+        lambda db: db.summary("ES"),
+        lambda db: db.sql("from ticks"),
+    ):
+        with pytest.raises(GapError, match="may be incomplete"):
+            read(db)
         with pytest.warns(GapWarning, match="may be incomplete"):
-            call("ES")
+            read(lenient)
     with pytest.raises(zepto_client.TicksGoneError, match="has lost ticks"):
         earlier.to_arrow()
 

@@ -5,9 +5,16 @@ import pickle
 
 import pytest
 from support import START_NS, one, until
-from zepto_client import DeletionWarning, Error, InputError, ZeptoWarning
+from zepto_client import DeletionWarning, Error, InputError, ZeptoWarning, connect
 
 pytestmark = pytest.mark.filterwarnings("ignore:the stored ticks lack the beginning")
+
+
+@pytest.fixture
+def db(node, db):
+    """The books of these tests have no beginning."""
+    with connect(node.address, allow_gaps=True) as lenient:
+        yield lenient
 
 
 def at(second):

@@ -8,7 +8,7 @@ import pandas as pd
 import pyarrow as pa
 import pytest
 from support import START_NS, generate, one
-from zepto_client import GapWarning, InputError
+from zepto_client import GapError, GapWarning, InputError, connect
 
 SECOND = 10**9
 
@@ -21,31 +21,40 @@ def levels(db):
     return db
 
 
-def test_book_asks_what_the_ticks_are_and_warns_without_its_beginning(levels):
+@pytest.fixture
+def lenient(node, levels):
+    """A client that reads those levels, although they have no beginning."""
+    with connect(node.address, allow_gaps=True) as client:
+        yield client
+
+
+def test_book_asks_what_the_ticks_are_and_fails_without_its_beginning(levels, lenient):
     with pytest.raises(InputError, match='book="top" or "levels"') as refused:
         levels.book("A")
     assert refused.value.argument == "book"
+    with pytest.raises(GapError, match="beginning.*allow_gaps"):
+        levels.book("A", book="levels")
     with pytest.warns(GapWarning, match="beginning"):
-        book = levels.book("A", START_NS + 2 * SECOND, book="levels").to_pandas()
+        book = lenient.book("A", START_NS + 2 * SECOND, book="levels").to_pandas()
     expected = [["bid", 1, 100, 2], ["bid", 2, 99, 4], ["ask", 1, 101, 3]]
     assert book.drop(columns="orders").values.tolist() == expected
 
 
 @pytest.mark.filterwarnings("ignore::zepto_client.GapWarning")
-def test_quotes_and_their_bars_follow_the_book(levels):
-    quotes = levels.quotes("A", book="levels").to_pandas()
+def test_quotes_and_their_bars_follow_the_book(lenient):
+    quotes = lenient.quotes("A", book="levels").to_pandas()
     assert quotes[["bid", "bid_size", "ask"]].values.tolist() == [[100, 2, 101], [99, 4, 101]]
-    assert len(levels.quotes("A", interval="1s", book="levels")) == 131
-    bars = levels.ohlcv("A", price="mid", fill="previous", book="levels").to_pandas()
+    assert len(lenient.quotes("A", interval="1s", book="levels")) == 131
+    bars = lenient.ohlcv("A", price="mid", fill="previous", book="levels").to_pandas()
     assert bars[["close", "ticks"]].values.tolist() == [[100.5, 1], [100.5, 0], [100, 1]]
 
 
 @pytest.mark.filterwarnings("ignore::zepto_client.GapWarning")
-def test_depth_has_the_book_of_each_interval(levels):
-    depth = levels.depth("*", "1m", depth=2, book="levels").to_pandas()
+def test_depth_has_the_book_of_each_interval(lenient):
+    depth = lenient.depth("*", "1m", depth=2, book="levels").to_pandas()
     assert depth["time"].nunique() == 3 and set(depth["symbol"]) == {"A"}
     for time, rows in depth.groupby("time"):
-        book = levels.book("A", time, depth=2, book="levels").to_arrow().to_pydict()
+        book = lenient.book("A", time, depth=2, book="levels").to_arrow().to_pydict()
         assert rows["price"].tolist() == book["price"] and rows["side"].tolist() == book["side"]
 
 
@@ -110,7 +119,8 @@ def test_us_trades_count_for_what_their_conditions_allow(db):
         None,
     )
     columns = ["venue", "conditions", "sets_last", "adds_volume"]
-    for rows in db.trades("A", with_conditions=True), db.ticks(columns=columns):
+    read = db.trades("A", with_conditions=True), db.ticks(columns=columns), db.sql("from trades")
+    for rows in read:
         assert rows.to_pandas()[columns].values.tolist()[2] == ["Q", "@I", False, True]
 
 
@@ -121,6 +131,8 @@ def test_us_trades_count_for_what_their_conditions_allow(db):
         lambda db: db.book("A", book="level"),
         lambda db: db.book("A", depth=0),
         lambda db: db.ohlcv("A", fill="ffill"),
+        lambda db: db.ohlcv("A", book="levels"),
+        lambda db: db.ohlcv("A", price="mid", all_trades=True),
         lambda db: db.quotes("A", offset="1s"),
         lambda db: db.last_n("A", -1),
         lambda db: db.trades("A", after="1s"),
@@ -134,6 +146,12 @@ def test_wrong_argument_is_named(levels, call):
     with pytest.raises(InputError) as refused:
         call(levels)
     assert refused.value.argument in str(refused.value)
+
+
+def test_fill_of_more_intervals_than_memory_holds_is_refused(db):
+    db.write(one(symbol=["A"]))
+    with pytest.raises(InputError, match="intervals.*choose a longer interval"):
+        db.ohlcv("A", "1ms", "2024-01-01", "2025-01-01", fill="previous")
 
 
 @pytest.fixture
@@ -187,14 +205,17 @@ def test_bars_of_many_symbols_fill_several_batches(db):
     assert bars.index.is_monotonic_increasing
 
 
-def test_many_symbols_are_named_in_errors_and_warnings(db):
+def test_many_symbols_are_named_in_errors_and_warnings(node, db):
     bids = {"time": [START_NS, START_NS + SECOND], "kind": "bid", "price": [2, 1], "size": 1}
     for symbol in "ABCDE":
         db.write(pd.DataFrame(bids), symbol=symbol)
     with pytest.raises(InputError, match='A: .*book="top"'):
         db.quotes("*")
-    with pytest.warns(GapWarning, match="A, B, C and 2 more: .*beginning"):
-        assert len(db.quotes("*", book="levels")) == 5
+    with pytest.raises(GapError, match="A: .*beginning"):
+        db.quotes("*", book="levels")
+    warns = pytest.warns(GapWarning, match="A, B, C and 2 more: .*beginning")
+    with warns, connect(node.address, allow_gaps=True) as lenient:
+        assert len(lenient.quotes("*", book="levels")) == 5
 
 
 def test_subscription_continues_after_the_trades_of_many_symbols(quoted):

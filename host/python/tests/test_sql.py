@@ -90,9 +90,9 @@ def check(db):
     """Runs a query, and compares its rows with those from a table of DuckDB."""
     copy = duckdb.connect().execute("set timezone = 'UTC'")
     copy.from_arrow(db.ticks(columns="all").to_arrow()).create("ticks")
-    copy.from_arrow(db.ticks(kinds="trade", columns=["all", "side", "id"]).to_arrow()).create(
-        "trades"
-    )
+    columns = ["all", "side", "id", "venue", "conditions"]
+    columns += ["sets_last", "sets_high_low", "adds_volume"]
+    copy.from_arrow(db.ticks(kinds="trade", columns=columns).to_arrow()).create("trades")
     for kind in ("bid", "ask"):
         copy.execute(f"create view {kind}s as from ticks where kind = '{kind}'")
 
@@ -234,7 +234,7 @@ def test_views_show_one_cut(db, monkeypatch):
 
     db.write(one(), table=1)
     monkeypatch.setattr(_sql._Source, "scanner", after_a_write)
-    assert len(db.sql("from ticks union all from trades", table=1)) == 2
+    assert len(db.sql("from ticks union all by name from trades", table=1)) == 2
     assert len(db.ticks(table=1)) == 3
 
 

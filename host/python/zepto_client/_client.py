@@ -54,6 +54,7 @@ def connect(
     secret_file: Path | None = None,
     timeout: float | None = None,
     progress: bool | None = None,
+    allow_gaps: bool = False,
 ) -> "Client":
     """Connects to a cluster.
 
@@ -64,6 +65,8 @@ def connect(
         timeout: seconds to wait for a node that is silent or restarts. By default 10, and work
             that has begun waits longer, to outlast a failover.
         progress: whether long calls show a bar. By default they do in terminals and notebooks.
+        allow_gaps: give what there is, with a `GapWarning`, instead of raising `GapError`: if
+            ticks of an answer may be lost, or its book has a gap, a mixture or no beginning.
 
     >>> with connect() as db:
     ...     db.symbols()
@@ -78,7 +81,8 @@ def connect(
     if timeout is not None and not timeout > 0:
         raise InputError(f"timeout={timeout!r}: give more than 0 seconds", argument="timeout")
     secret = os.environ.get("ZEPTO_CLUSTER_SECRET_FILE") if secret_file is None else secret_file
-    session = Session(seeds, None if secret is None else os.path.abspath(secret), timeout, progress)
+    secret = None if secret is None else os.path.abspath(secret)
+    session = Session(seeds, secret, timeout, progress, allow_gaps)
     session.connection()
     return Client(session)
 
@@ -246,7 +250,7 @@ class Client:
         0
         """
         selected = self._filter(symbols, None, end, None, timezone, table, star)
-        with self._session.checking(selected) as connection:
+        with self._session.reading(selected) as connection:
             batch, late = _native.last_rows(connection, selected)
             warn_of_late(late)
             return HeldRows(batch)
@@ -279,10 +283,11 @@ class Client:
 
         `interval` is a length such as `"500ms"`, `"1m"`, `"1d"`, `"1w"` or `"1mo"`. Bars follow the
         clocks of `timezone`, and begin `offset` later. With a `session` such as `"09:30-16:00"`,
-        only these hours of each day count. An interval without a price has no bar, unless `fill`
-        gives it one with the previous price, or an empty one. With `price`, the bars are those of
-        `quotes`, and have no volume. A table with the fields open, high, low and close gives longer
-        bars of its rows, without a vwap.
+        only these hours of each day count, and their closing auction; commas separate several
+        ranges. An interval without a price or volume has no bar, unless `fill` gives it one with
+        the previous price, or an empty one. With `price`, the bars are those of `quotes`, and have
+        no volume. A table with the fields open, high, low and close gives longer bars of its rows,
+        without a vwap.
 
         A US trade counts for what its sale conditions allow. `extended_hours` lets those outside
         the regular hours set prices, and `all_trades` counts each for everything. Summaries, `vwap`
@@ -293,6 +298,16 @@ class Client:
         0 2024-07-01 08:30:00-05:00  5500.25
         1 2024-07-01 08:31:00-05:00  5501.25
         """
+        of_trades = {
+            "kinds": kinds != "trade",
+            "all_trades": all_trades,
+            "extended_hours": extended_hours,
+        }
+        for name, is_given in of_trades.items():
+            if is_given and price is not None:
+                raise InputError(f"bars of a price of quotes take no {name}", argument=name)
+        if book is not None and price is None:
+            raise InputError("book needs a price, such as 'mid'", argument="book")
         selected = self._filter(symbol, start, end, kinds, timezone, table, star)
         selected = selected.counting(venue, all_trades, extended_hours)
         intervals = intervals_of(interval, offset, session, timezone)
@@ -313,7 +328,8 @@ class Client:
         """The book from all ticks before `end`: the bids and then the asks, each the best first.
 
         It has all venues, unless `venue` names one, such as `"N"` or `39`. The other queries
-        take that, too. A `GapWarning` says if the book is incomplete or crossed.
+        take that, too. A book with a gap, a mixture or no beginning raises `GapError`, and a
+        crossed one has a `GapWarning`.
 
         >>> db.book("ES", book="top", depth=5)
         side  level  price  size  orders
@@ -661,9 +677,10 @@ class Client:
     ) -> SqlResult:
         """Has DuckDB run one statement on the views `ticks`, `trades`, `bids`, `asks`, `quotes`.
 
-        The first four show one moment, in UTC, and `trades` also has `side` and `id`. `quotes` has
-        the rows of the call `quotes`, with this `book`. Conditions on symbol, time and kind reach
-        the nodes. Each table with fields is a view of its `rows`.
+        The first four show one moment, in UTC, and `trades` also has `side`, `id` and the columns
+        of `with_conditions`. `quotes` has the rows of the call `quotes`, with this `book`.
+        Conditions on symbol, time and kind reach the nodes.
+        Each table with fields is a view of its `rows`.
         `parameters` are the values of `?` or `$name`, and `frames` are more tables, by name.
 
         >>> db.sql("select sum(size) as volume from trades where symbol = ?", ["ES"])
@@ -672,7 +689,7 @@ class Client:
         (1 row)
         """
         require("duckdb", "sql")
-        with self._session.checking(Filter()):
+        with self._session.reading(Filter()):
             from ._sql import Statement
 
             tables = {name: _frames.to_arrow(frame) for name, frame in (frames or {}).items()}
@@ -709,9 +726,11 @@ class Client:
         selected, chosen, joiner = self._stream_of(selected, columns)
         check_has_symbols(selected)
         connection = self._session.connection()
-        with nullcontext() if start is None else self._session.checking(selected):
+        with nullcontext() if start is None else self._session.reading(selected):
             subscriber = _native.subscribe(connection, selected, create, position, None)
-        subscription = Subscription(connection, subscriber, chosen, joiner)
+        subscription = Subscription(
+            connection, subscriber, chosen, joiner, self._session.allows_gaps
+        )
         self._subscriptions.add(subscription)
         return subscription
 
@@ -738,9 +757,10 @@ class Client:
         selected = self._filter(symbols, None, None, kinds, "UTC", table, star).counting(venue)
         chosen = columns_of(columns)
         check_has_symbols(selected)
-        with self._session.checking(selected) as connection:
+        with self._session.reading(selected) as connection:
             subscriber = _native.live_books(connection, selected, create, book)
-        books = LiveBooks(connection, subscriber, chosen)
+        # After a gap the books are read again, and their states say what they lack.
+        books = LiveBooks(connection, subscriber, chosen, None, allows_gaps=True)
         self._subscriptions.add(books)
         return books
 
@@ -826,14 +846,16 @@ class Client:
             if end is not None:
                 raise InputError("a replay with follow=True has no end", argument="end")
         replay: Replay | Subscription
-        with self._session.checking(selected) as connection:
+        with self._session.reading(selected) as connection:
             if follow:
                 subscriber = (
                     _native.replay_and_follow(connection, selected, speed)
                     if position is None
                     else _native.subscribe(connection, selected, False, position, speed)
                 )
-                replay = Subscription(connection, subscriber, chosen, joiner)
+                replay = Subscription(
+                    connection, subscriber, chosen, joiner, self._session.allows_gaps
+                )
             else:
                 stored = SCHEMA.names if joiner else stored_columns(chosen)
                 native = _native.Replay(connection, selected, speed, position, stored)

@@ -9,7 +9,7 @@ from ._rows import HeldRows, Rows
 from ._subscription import Subscription
 
 BookState: TypeAlias = Literal[
-    "complete", "lacks_beginning", "rebuilding", "interrupted", "invalid"
+    "complete", "lacks_beginning", "mixed", "rebuilding", "interrupted", "invalid"
 ]
 
 
@@ -41,7 +41,8 @@ class LiveBooks(Subscription):
         """Whether a program can rely on a book.
 
         * `"complete"`: it is the book of all ticks so far.
-        * `"lacks_beginning"`: the same, but prices from before the stored ticks may be missing.
+        * `"lacks_beginning"`: the same, but the stored ticks lack its beginning or later changes.
+        * `"mixed"`: it has the prices of two sources that do not fit together.
         * `"rebuilding"`: it may be wrong after a deletion, a gap or a late tick, and is being read.
         * `"interrupted"`: it may lack the newest ticks.
         * `"invalid"`: the ticks give no book. `book` raises the reason.

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from . import _exit, _native
 from ._arguments import Filter
 from ._messages import warn
-from .errors import ClosedError, Error, GapWarning
+from .errors import ClosedError, GapWarning
 
 
 @dataclass(eq=False)
@@ -18,6 +18,7 @@ class Session:
     secret_file: str | None
     timeout: float | None
     progress: bool | None
+    allows_gaps: bool
     _connection: _native.Connection | None = None
     _is_closed: bool = False
 
@@ -26,7 +27,9 @@ class Session:
         if self._is_closed:
             raise ClosedError("the client is closed; read its ticks before that, or connect again")
         if self._connection is None:
-            self._connection = _native.Connection(self.addresses, self.secret_file, self.timeout)
+            self._connection = _native.Connection(
+                self.addresses, self.secret_file, self.timeout, self.allows_gaps
+            )
         return self._connection
 
     def close(self) -> None:
@@ -35,25 +38,12 @@ class Session:
 
     @contextmanager
     def reading(self, selected: Filter) -> Iterator[_native.Connection]:
-        """As `checking`, for one call. A small read of one symbol brings its check along."""
-        with _exit.delayed():
-            noting = self.connection().noting_gaps(selected)
-            if noting is None:
-                with self.checking(selected) as connection:
-                    yield connection
-                return
-            try:
-                yield noting
-            except Error:
-                _warn_of(noting.noted_gap(False))
-                raise
-            _warn_of(noting.noted_gap(True))
-
-    @contextmanager
-    def checking(self, selected: Filter) -> Iterator[_native.Connection]:
-        """The connection, for answers that get a warning if they may lack ticks."""
+        """The connection for a read. If gaps are allowed, it warns of them."""
         with _exit.delayed():
             connection = self.connection()
+            if not self.allows_gaps:
+                yield connection
+                return
             check = connection.check_gaps(selected)
             _warn_of(check.known())
             yield connection
@@ -63,7 +53,7 @@ class Session:
         # With all members, because the first address may be gone when the copy connects.
         members = self._connection.members() if self._connection else []
         addresses = list(dict.fromkeys(self.addresses + members))
-        return Session, (addresses, self.secret_file, self.timeout, False)
+        return Session, (addresses, self.secret_file, self.timeout, False, self.allows_gaps)
 
 
 def _warn_of(gap: str | None) -> None:

@@ -26,9 +26,10 @@ from ._tables import TableRows, of_rows
 from ._ticks import Ticks
 from .errors import InputError, SqlError, ZeptoWarning
 
-_SETUP = """
-    create view ticks as select * exclude (side, id) from zepto_cut;
-    create view trades as from {trades} where kind = 'trade';
+_OF_TRADES = ["side", "id", "venue", "conditions", "sets_last", "sets_high_low", "adds_volume"]
+_SETUP = f"""
+    create view ticks as select * exclude ({", ".join(_OF_TRADES)}) from zepto_cut;
+    create view trades as from zepto_cut where kind = 'trade';
     create view bids as from ticks where kind = 'bid';
     create view asks as from ticks where kind = 'ask';
     -- DuckDB takes a source of unknown length for one row, and would join in quadratic time.
@@ -58,7 +59,7 @@ class _Scanner:
 class _Source(ds.Dataset):  # type: ignore[misc]
     """The ticks of a cut. DuckDB passes columns and conditions only to this class of pyarrow."""
 
-    view, schema = "zepto_cut", schema_of([*SCHEMA.names, "side", "id"])
+    view, schema = "zepto_cut", schema_of([*SCHEMA.names, *_OF_TRADES])
 
     setup = ""
     """The statement that makes its views, beside those of all ticks."""
@@ -188,27 +189,17 @@ class Statement:
                 for database in opened:
                     database.interrupt()
 
-        def attempt(trades: str) -> pa.Table:
+        @_exit.delayed(interrupt)
+        def execute() -> pa.Table:
             # DuckDB takes the GIL when its objects are freed, so none may outlive this call.
             opened.append(duckdb.connect())
             try:
-                return self._execute(opened[0], sources, trades)
+                return self._execute(opened[0], sources)
             except BaseException as error:
                 traceback.clear_frames(error.__traceback__)
                 raise
             finally:
                 opened.pop().close()
-
-        @_exit.delayed(interrupt)
-        def execute() -> pa.Table:
-            try:
-                return attempt("zepto_cut")
-            except duckdb.BinderException:
-                # Earlier releases had no side and id in `trades`, and their statements may need
-                # that: a union with `ticks`, or a join with a frame that has such columns.
-                with suppress(duckdb.BinderException):
-                    return attempt("ticks")
-                raise
 
         def work() -> None:
             if result.set_running_or_notify_cancel():
@@ -263,9 +254,7 @@ class Statement:
                 sources.append(_Table(session, table, cut))
         return sources
 
-    def _execute(
-        self, database: duckdb.DuckDBPyConnection, sources: list[_Source], trades: str
-    ) -> pa.Table:
+    def _execute(self, database: duckdb.DuckDBPyConnection, sources: list[_Source]) -> pa.Table:
         statements = database.extract_statements(self.query)
         if len(statements) != 1:
             raise InputError(
@@ -280,7 +269,7 @@ class Statement:
             database.from_arrow(frame).create('"' + name.replace('"', '""') + '"')
         for source in sources:
             database.register(source.view, source)
-        database.execute(_SETUP.format(trades=trades) + "".join(it.setup for it in sources))
+        database.execute(_SETUP + "".join(it.setup for it in sources))
         parameters = _plain(self.parameters)
         if statements[0].type in _PLANNED and _plans.are_understood():
             for source in sources:

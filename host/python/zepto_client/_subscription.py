@@ -12,7 +12,7 @@ from . import _exit, _native
 from ._arguments import with_columns
 from ._messages import warn, warn_of_late
 from ._rows import HeldRows, Rows
-from .errors import ClosedError, DeletionWarning, Error, GapWarning, InterruptionWarning
+from .errors import ClosedError, DeletionWarning, Error, GapError, GapWarning, InterruptionWarning
 
 # The system takes a timeout of 32 bits.
 _WAIT_MAX_S = 86_400.0
@@ -31,8 +31,10 @@ class Subscription:
         connection: _native.Connection,
         subscriber: _native.Subscriber,
         columns: list[str],
-        joiner: _native.Joiner | None = None,
+        joiner: _native.Joiner | None,
+        allows_gaps: bool,
     ) -> None:
+        self._allows_gaps = allows_gaps
         self._joiner = joiner
         self._open: tuple[_native.Connection, _native.Subscriber] | None = connection, subscriber
         self._descriptors = subscriber.descriptors()
@@ -152,7 +154,10 @@ class Subscription:
     def _take(self) -> Rows | None:
         _, subscriber = self._parts()
         if gaps := subscriber.take_gaps():
-            warn(GapWarning, f"the subscription misses ticks: {gaps}")
+            text = f"the subscription misses ticks: {gaps}"
+            if not self._allows_gaps:
+                raise GapError(f"{text}; the next call goes on after them")
+            warn(GapWarning, text)
         while deletion := subscriber.take_deletion():
             warn(DeletionWarning, f"the cluster has {deletion}")
         if why := subscriber.take_interruption():

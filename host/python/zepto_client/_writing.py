@@ -53,6 +53,7 @@ class ReadOptions(TypedDict, total=False):
     round: bool
     """Round prices and sizes to nine decimals, and values to those of their fields."""
     depth: bool
+    best_only: bool
     """Keep all levels of rows that have columns for several, not only the best."""
     price_scale: str | float
     """The value of 1 in whole prices, such as 1e-4, or a factor for tiny ones, such as 1e6."""

@@ -60,6 +60,10 @@ class TicksGoneError(Error):
     """Ticks were deleted or lost between their cut and their reading."""
 
 
+class GapError(Error):
+    """An answer may lack ticks that are lost, or its book has a gap, a mixture or no beginning."""
+
+
 class UnknownOutcomeError(Error):
     """The ticks may have been deleted, or not."""
 
@@ -88,7 +92,7 @@ class ZeptoWarning(UserWarning):
 
 
 class GapWarning(ZeptoWarning):
-    """An answer or a subscription may lack acknowledged ticks."""
+    """A book is crossed, or an answer has a gap that `allow_gaps` has let pass."""
 
 
 class LateTimeWarning(ZeptoWarning):

@@ -14,6 +14,7 @@
 //! output depends on nothing but the entries.
 #![forbid(unsafe_code)]
 
+mod authorship;
 mod clock;
 mod folder;
 pub mod live;
@@ -28,9 +29,3 @@ pub use output::{Output, OutputError};
 pub use read_ahead::ReadAhead;
 pub use stage::{BATCH_TICKS, Stage, StageError};
 pub use zepto_message::Time;
-
-/// A time for a message.
-fn shown(time_ns: u64) -> String {
-    let time = jiff::Timestamp::from_nanosecond(time_ns.into());
-    time.map_or_else(|_| time_ns.to_string(), |time| time.to_string())
-}

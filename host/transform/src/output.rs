@@ -104,6 +104,11 @@ impl Output {
         (first as u32..).map_while(|number| self.symbols.name(number))
     }
 
+    /// The name of the symbol of one of its ticks.
+    pub(crate) fn name_of(&self, tick: &Tick) -> &str {
+        self.symbols.name(tick.symbol).unwrap_or_default()
+    }
+
     /// Its rows, if it has fields.
     pub fn rows(&self) -> RowBlock {
         let mut block = RowBlock::new(self.table.len());

@@ -43,7 +43,7 @@ pub enum StageError {
 }
 
 fn between(first_ns: u64, last_ns: u64) -> String {
-    [first_ns, last_ns].map(crate::shown).join(" to ")
+    [first_ns, last_ns].map(zepto_core::text::time).join(" to ")
 }
 
 /// A symbol in the batch that is being written.

@@ -33,8 +33,9 @@ impl Bar {
         Self { start_ns, ..Self::default() }
     }
 
-    pub fn has_open(&self) -> bool {
-        self.open.is_some()
+    /// Whether its trades have set a last price, or added volume.
+    pub fn has_figures(&self) -> bool {
+        self.open.is_some() || self.volume > 0
     }
 
     /// Adds a trade. One of size 0 is only counted.

@@ -70,7 +70,7 @@ impl Closing {
             let Symbol { name, bar } = &mut symbols[key.symbol as usize];
             let bar = bar.take_if(|it| it.start_ns == key.start_ns);
             let bar = bar.or_else(|| self.parked.remove(&key));
-            if let Some(bar) = bar.filter(|bar| bar.has_open() || bar.is_late) {
+            if let Some(bar) = bar.filter(|bar| bar.has_figures() || bar.is_late) {
                 bar.emit(name, out)?;
             }
         }

@@ -129,7 +129,12 @@ pub fn run(input: &[u8]) {
 fn open(bytes: Vec<u8>, piece: usize, on_bad_row: OnBadRow) -> Result<Box<dyn Feed>, FeedError> {
     // Malformed lines could turn the direction.
     let direction = Some(Direction::Forward);
-    let options = Options { on_bad_row, direction, ..Options::default() };
+    let options = Options {
+        on_bad_row,
+        direction,
+        zone: zepto_feed::parse_zone("UTC"),
+        ..Options::default()
+    };
     zepto_feed::from_reader("fuzz.csv", Pieces::new(bytes, piece), &options)
 }
 

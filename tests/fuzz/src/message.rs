@@ -5,12 +5,11 @@
 use core::fmt::Debug;
 
 use zepto_client::message::{
-    Answer, AnswerBody, BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, CutRequest,
-    DeleteRequest, Deleted, DeployRequest, Figure, JoinRequest, JournalState, JournalStatus,
-    LanePurpose, LaneRequest, Missing, ModulePart, Operation, PartialResult, PartitionCut,
-    PlacementRequest, Query, QueryKind, Questions, ReadAnswer, ReadRequest, Request, Response,
-    SecondCluster, SeriesAtCut, SeriesQuery, SubQuery, SubscribeRequest, decode, encode,
-    partition_of,
+    Answer, AnswerBody, BookNotes, Bundle, CutRequest, DeleteRequest, Deleted, DeployRequest,
+    Figure, JoinRequest, JournalState, JournalStatus, LanePurpose, LaneRequest, Missing,
+    ModulePart, Operation, PartialResult, PartitionCut, PlacementRequest, Query, QueryKind,
+    Questions, ReadAnswer, ReadRequest, Request, Response, SecondCluster, SeriesAtCut, SeriesQuery,
+    SubQuery, SubscribeRequest, decode, encode, partition_of,
 };
 use zepto_cluster::topology::Topology;
 use zepto_cluster::topology::deploys::Module;
@@ -91,7 +90,7 @@ fn requests() -> Vec<Request> {
         Request::Activity,
         Request::Placement(PlacementRequest { after: 7, wait_ms: 1000, forks: 1 }),
         Request::Intern { names: vec!["A".into(), "spot:BTCUSDT".into()] },
-        Request::Query(Query { ask: QueryKind::Summary, partial: true }),
+        Request::Query(Query { ask: QueryKind::Summary, partial: true, allows_gaps: false }),
         Request::SubQuery(SubQuery::Summary { ownership: 5, is_partial: true }),
         Request::Leader,
         Request::KeepFeedPosition(crate::entry::feed_position()),
@@ -133,6 +132,11 @@ fn requests() -> Vec<Request> {
         Request::DeleteBelow(Box::new(crate::entry::narrow_deletion())),
         Request::DeletionsAfter { after: 3, applied: 300 },
         Request::Operate(Operation::ClearLosses { index: 7 }),
+        Request::Operate(Operation::NoteLoss(zepto_cluster::recovery::losses::InheritedLoss {
+            snapshot: "s".into(),
+            partitions: Partitions::all(2),
+            times: 4..5,
+        })),
         Request::Sync,
         Request::Verify { begins: true },
         Request::SyncNode { index: 300 },
@@ -176,22 +180,23 @@ fn requests() -> Vec<Request> {
     ];
     for of in series_queries() {
         let ask = QueryKind::Series { table: 1, symbol: "A".into(), range, of: of.clone() };
-        requests.push(Request::Query(Query { ask, partial: false }));
+        requests.push(Request::Query(Query { ask, partial: false, allows_gaps: false }));
         let part = SubQuery::Series { table: 1, symbol: 2, epoch: Epoch(3), range, of };
         requests.push(Request::SubQuery(part));
     }
-    let ends = ReadRequest::Ends { partitions: Partitions::all(16), is_partial: false };
+    let ends = ReadRequest::Ends {
+        partitions: Partitions::all(16),
+        is_partial: false,
+        allows_gaps: false,
+    };
     requests.push(Request::ReadAt(node, ends));
-    let reads = BundledReads::AtCut(Questions {
-        first: vec![image_question()],
-        then: Some(image_question()),
-        with_notes: true,
-    });
+    let questions =
+        Questions { first: vec![image_question()], then: Some(image_question()), with_notes: true };
     requests.push(Request::Bundle(Box::new(Bundle {
         table: 1,
         symbol: "A".into(),
-        with_gaps: true,
-        reads,
+        allows_gaps: true,
+        questions,
     })));
     requests.extend(read_requests().into_iter().map(Request::Read));
     requests
@@ -227,14 +232,19 @@ fn read_answers() -> [ReadAnswer; 8] {
     let image = Some(BookImage { to_ns: 300, bytes: vec![1, 2] });
     let book = Some(BookStart { kind: 2, first_ns: 7, image });
     [
-        ReadAnswer::Ends { index: 300, ends: vec![end; 2] },
+        ReadAnswer::Ends { index: 300, ends: vec![end; 2], lost: Partitions::all(2) },
         ReadAnswer::Step(Ok(Box::new(crate::reading::steps().remove(0).1))),
         ReadAnswer::Step(Err(StepError::Moved(end.partition))),
         ReadAnswer::Step(Ok(Box::new(Page { book, ..Page::default() }))),
         ReadAnswer::Subscribe,
         ReadAnswer::Find(vec![Some(300), None]),
         ReadAnswer::Names(vec![Some("A".into()), None]),
-        ReadAnswer::List { symbols: vec![(300, "A".into())], next: 301, issued: 400 },
+        ReadAnswer::List {
+            symbols: vec![(300, "A".into())],
+            next: 301,
+            issued: 400,
+            may_be_stale: true,
+        },
     ]
 }
 
@@ -288,8 +298,8 @@ fn responses() -> Vec<Response> {
     let end = End { partition: PartitionId(3), life: Epoch(3), sequence: 301 };
     let (pages, notes) = (read_answers().into(), Some(BookNotes::default()));
     let series = SeriesAtCut { symbol: 5, index: 302, end, pages, notes };
-    let reads = BundledAnswers::AtCut(Some(series));
-    responses.push(Response::Bundle(Box::new(BundleAnswer { gaps: None, reads })));
+    responses.push(Response::Bundle(Some(Box::new(series))));
+    responses.push(Response::Gap { why: "lost".into() });
     responses.extend(read_answers().map(Response::Read));
     responses.extend(parts.clone().map(Response::PartialResult));
     responses.extend(parts.map(|part| answer(AnswerBody::Series(Some(part)))));

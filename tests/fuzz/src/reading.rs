@@ -107,7 +107,7 @@ fn read_past(interest: &Interest, cursor: &Cursor) {
 fn progress(wanted: Wanted) -> (Progress, View) {
     let view = View::compile(zepto_cluster::topology::Topology::empty().placement);
     let end = |partition| End { partition: PartitionId(partition), life: EPOCH, sequence: 100 };
-    let cut = Cut { cluster: 0, index: 1, ends: vec![end(0), end(1)] };
+    let cut = Cut { cluster: 0, index: 1, ends: vec![end(0), end(1)], lost: <_>::default() };
     let question = Question { table: Some(0), times: TimeRange::ALL, kinds: KindSet::ALL, wanted };
     (Progress::new(question, &cut, &view, None), view)
 }

@@ -45,7 +45,7 @@ fn reader_of_a_name_is_not_denied_while_a_crashed_node_starts() {
             firm.0.start(firm.0.all());
             firm.0.wait_calm();
         }
-        let row = format!("time,symbol,price\n2024-08-09T10:00:0{second},A,1\n");
+        let row = format!("time,symbol,price\n2024-08-09T10:00:0{second}Z,A,1\n");
         fs::write(firm.0.path().join("t.csv"), row).expect("a file");
         firm.run("root", "feed t.csv --table sim").code(0);
         eventually("ann has the tick", SOON, || {

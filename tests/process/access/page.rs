@@ -37,7 +37,7 @@ fn answer(request: Command) -> (u16, String) {
     (if ended.status.success() { code.parse().expect("a code") } else { 0 }, body.into())
 }
 
-fn admin_of(address: &str) -> String {
+pub(super) fn admin_of(address: &str) -> String {
     address.replace(":24", ":23")
 }
 
@@ -149,7 +149,8 @@ fn port_without_identities_shows_ticks_only_to_those_who_could_query() {
         let get = |route: &str| {
             answer(curl(&format!("{}/{route}", host.admin.as_ref().unwrap()), flags)).0
         };
-        assert_eq!([get(""), get("page/cluster")], [200; 2], "{flags:?}");
+        let of_cluster = if flags.contains(&"Host: localhost.example") { 403 } else { 200 };
+        assert_eq!([get(""), get("page/cluster")], [of_cluster; 2], "{flags:?}");
         let codes = if code == 200 { [200, 200, 404, 404, 404, 404, 404] } else { [code; 7] };
         assert_eq!(OF_TICKS.map(|route| get(&format!("page/{route}ES"))), codes, "{flags:?}");
     }

@@ -32,9 +32,9 @@ const TABLE: [&str; 6] = [
      Operate.Balance Operate.Apply Operate.CancelJob Operate.UndoJob Operate.LimitBalancing \
      Operate.CreateSnapshot Operate.CancelSnapshot Operate.Copies Operate.JournalOn \
      Operate.ClearLosses Operate.NoteRestore Operate.HistoryOn Writer.HandOver \
-     Operate.DefineTable",
+     Operate.DefineTable Operate.NoteLoss",
     "Plugin.Reload Plugin.Confirm Deploy.Upload Deploy.Begin Operate.SnapshotElsewhere",
-    "Bootstrap Join Consensus HashAt SilenceOf SubQuery RestrictedStep Notices Copies SyncNode \
+    "Bootstrap Join Consensus HashAt SilenceOf SubQuery RestrictedRead Notices Copies SyncNode \
      Cut Fetch Contents NoteSecondCluster History.Tables Deploy.Fetch OpenLane.Replica \
      Operate.NoteFork ReadAt.Subscribe Snapshot.Part Snapshot.Prepare Snapshot.Ends Snapshot.Write \
      Snapshot.Files Snapshot.Seal Snapshot.Folder Snapshot.Parts ProducerNumbers",

@@ -86,7 +86,9 @@ fn reports_agree_when_two_nodes_die_at_once() {
     let loss = &status["gaps"]["lost"][0];
     assert_eq!((&loss["partitions"], &loss["ticks"]), (&offline, &lost.into()), "{status}");
     assert_eq!(a.metric("zepto_ticks_emptied_total"), lost as f64);
-    a.run(&["query", "count"]).code(0).reports(&["may be incomplete", "lost their ticks"]);
+    a.run(&["query", "count", "--allow-gaps"])
+        .code(0)
+        .reports(&["may be incomplete", "lost their ticks"]);
 }
 
 #[test]

@@ -65,7 +65,7 @@ fn page_of_another_site_reads_nothing_unless_its_origin_is_allowed() {
     // The site has pointed its own name at the gateway.
     with("Host: other.test:9800").is(403, "--allow-host");
     with("Host: Gateway.test:9800").is(200, "cross-origin-resource-policy: same-origin");
-    gateway.ask("/readyz", &["-H", "Host: other.test"]).is(200, "ready");
+    gateway.ask("/readyz", &["-H", "Host: other.test"]).is(403, "--allow-host");
 }
 
 #[test]

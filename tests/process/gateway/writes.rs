@@ -165,7 +165,8 @@ fn body_beyond_the_rights_of_its_key_stores_nothing() {
 #[test]
 fn whole_body_is_stored_although_its_caller_leaves_at_once() {
     let mut site = Site::small(1).started();
-    let gateway = Gateway::start(&site, &[]);
+    // The kernel forgets the user of a closed socket.
+    let gateway = Gateway::start(&site, &["--allow-user", "*"]);
     let send = |body: &[u8], length: usize| {
         let head = format!(
             "POST /v1/ticks HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n"

@@ -99,7 +99,7 @@ fn damage_of_the_only_copy_is_reported_and_the_feed_repairs_it() {
     let mut site = with_half_a_log(ROWS);
     assert!((1..ROWS).contains(&first_rows(&mut site)));
     assert!(journal(&mut site, 0)["damage"][0].is_string());
-    site.run(0, &["query", "count"]).code(0).reports(&["may be incomplete"]);
+    site.run(0, &["query", "count", "--allow-gaps"]).code(0).reports(&["may be incomplete"]);
     feed(&site, ROWS);
     crash(&mut site);
     assert_rows(&mut site, ROWS);

@@ -123,7 +123,10 @@ fn power_cut_is_reported_and_the_feed_repairs_it() {
     assert!(journal(&mut site, 0)["shortened"][0].is_object());
     let status = site.run(1, &["status"]).stdout;
     assert!(status.contains("may lack"), "{status}");
-    site.run(2, &["query", "count"]).code(0).reports(&["may be incomplete", "may lack"]);
+    site.run(2, &["query", "count"]).code(1).reports(&["may be lost"]);
+    site.run(2, &["query", "count", "--allow-gaps"])
+        .code(0)
+        .reports(&["may be incomplete", "may lack"]);
     assert!(site.nodes.iter().any(|node| node.log().contains("TICKS MAY BE MISSING")));
     assert_eq!(feed(&site, SYNCED), 0);
     assert_eq!(feed_rest(&site).wait(LONG).code(0).acknowledged(), WRITTEN - SYNCED);

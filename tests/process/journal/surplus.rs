@@ -134,7 +134,7 @@ fn loss_stays_on_record_and_its_ticks_return_with_the_node_that_was_given_up() {
         symbols.len() + summary["symbols"].as_object().unwrap().len(),
         data::SYMBOLS as usize
     );
-    site.run(1, &["export"]).reports(&["lost their ticks"]);
+    site.run(1, &["export"]).code(1).reports(&["may be lost"]);
 
     // What is deleted meanwhile stays deleted.
     let deleted = symbols[0].as_str().unwrap();

@@ -124,11 +124,14 @@ fn old_ticks_that_are_sent_again_push_out_no_newer_ones() {
         rot(&mut site);
         feed(&site, MANY);
         let count = |site: &Site, more: &[&str]| {
-            site.run(0, &[&["query", "count", "--csv"], more].concat()).code(0).stdout
+            site.run(0, &[&["query", "count", "--csv", "--allow-gaps"], more].concat())
+                .code(0)
+                .stdout
         };
         // Retention follows the acknowledgements.
         site.until("retention drops the old ticks", |site| {
-            let old = site.run(0, &["export", "--to", &(data::START_NS + ROWS).to_string()]);
+            let to = (data::START_NS + ROWS).to_string();
+            let old = site.run(0, &["export", "--allow-gaps", "--to", &to]);
             (old.status.success() && old.stdout.lines().count() <= 1).then_some(())
         });
         let from = (data::START_NS + MANY - ROWS).to_string();

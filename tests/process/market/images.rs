@@ -34,7 +34,8 @@ impl Market {
 
     fn at(node: &Host) -> Self {
         let (runtime, client) = connect(ClientOptions::new([&node.address]));
-        Self { runtime, client }
+        // The tests compare `has_beginning` themselves.
+        Self { runtime, client: client.allowing_gaps() }
     }
 
     fn send(&self, ticks: impl IntoIterator<Item = Tick>) {

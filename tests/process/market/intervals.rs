@@ -4,10 +4,13 @@ use super::{Desk, csv};
 
 /// New York's clocks change on 10 March. Prices of 50 and more are outside 09:30 to 16:00 there.
 fn new_york() -> Desk {
-    let rows = "02-29T14:29:59,50 02-29T14:30:00,1 02-29T20:59:59,2 02-29T21:00:00,51 \
+    let rows = "02-29T14:29:59,50 02-29T14:30:00,1 02-29T20:59:59,2 02-29T21:00:01,51 \
                 03-01T04:00:00,52 03-09T13:45:00,53 03-09T15:00:00,3 03-11T13:45:00,4 \
-                03-11T20:00:00,54 05-01T19:00:00,5";
-    let line = |row| format!("A,2024-{row},trade,1\nA,2024-{row},bid,1\n");
+                03-11T20:00:01,54 05-01T19:00:00,5";
+    let line = |row: &str| {
+        let row = row.replace(',', "Z,");
+        format!("A,2024-{row},trade,1\nA,2024-{row},bid,1\n")
+    };
     let lines = String::from_iter(rows.split(' ').map(line));
     Desk::with(&format!("symbol,time,price,kind,size\n{lines}"))
 }

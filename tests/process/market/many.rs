@@ -18,9 +18,9 @@ fn desk() -> Desk {
         format!("symbol,time,{columns}\n{}", String::from_iter(lines))
     };
     let quotes = "S2,@00:00,19,21 S1,@00:00,9,11 S3,@00:02,1,2 S1,@01:00,10,12";
-    let desk = Desk::with(&file("bid,ask", quotes));
+    let desk = Desk::fed(&file("bid,ask", quotes), "--order forward --timezone UTC");
     let trades = "T,@00:01,5,1 S2,@00:01,20,1 S1,@00:01,10,1 S1,@01:01,11,2 S2,@03:00,21,3";
-    desk.feed_text("trades.csv", &file("price,size", trades), "--json");
+    desk.feed_text("trades.csv", &file("price,size", trades), "--timezone UTC");
     desk
 }
 
@@ -69,7 +69,7 @@ fn text_of_many_symbols_is_one_table_and_remarks_name_their_symbol() {
     desk.run("query ohlcv S* --partial").code(2).reports(&["leave --partial out"]);
     let levels = "symbol,time,kind,price,size\nS4,2024-08-09T10:00:00,bid,2,1\n\
                   S4,2024-08-09T10:00:01,bid,1,1\n";
-    desk.feed_text("levels.csv", levels, "--json");
+    desk.feed_text("levels.csv", levels, "--timezone UTC");
     desk.run("query quotes S*").code(1).reports(&["S4: ", "--book top or --book levels"]);
 }
 

@@ -29,11 +29,7 @@ fn small_read_and_its_check_for_gaps_take_one_request() {
     let desk = Desk::with(&csv("kind,price,size", rows));
     let (runtime, client) = connect(ClientOptions::new([&desk.0.address]));
     let count = |read: &dyn Fn(&Client) -> usize, rows| {
-        requests(&desk.0, || {
-            let client = client.noting_gaps("A".into());
-            assert_eq!(read(&client), rows);
-            assert_eq!(runtime.block_on(client.noted_gap(true)).unwrap(), None);
-        })
+        requests(&desk.0, || assert_eq!(read(&client), rows))
     };
     let scan = async |client: &Client| {
         let mut scan = client.scan(Selection::of("A")).await.expect("a scan");
@@ -53,7 +49,9 @@ fn small_read_and_its_check_for_gaps_take_one_request() {
     assert_eq!(count(&|it| runtime.block_on(last(it)).expect("ticks").len(), 1), 1);
     assert_eq!(count(&|it| runtime.block_on(it.last_n("A", .., 5)).expect("ticks").len(), 2), 1);
     for kind in [None, Some(BookKind::Top), Some(BookKind::Levels)] {
-        let book = |it: &Client| runtime.block_on(it.book("A", ..u64::MAX, kind)).expect("a book");
+        let book = |it: &Client| {
+            runtime.block_on(it.allowing_gaps().book("A", ..u64::MAX, kind)).expect("a book")
+        };
         assert_eq!(count(&|it| book(it).bids().count(), 1), 1, "{kind:?}");
         let of_venue = |it: &Client| book(&it.at_venue(Venue::numbered(1)));
         assert_eq!(count(&|it| of_venue(it).bids().count(), 0), 1, "{kind:?}");
@@ -68,7 +66,7 @@ fn small_read_and_its_check_for_gaps_take_one_request() {
 fn many_symbols_share_all_requests_but_those_for_their_ticks() {
     const SYMBOLS: u64 = 300;
     let rows =
-        |it| format!("S{it},2024-08-09T10:00:00,bid,9,1\nS{it},2024-08-09T10:00:01,trade,9,1\n");
+        |it| format!("S{it},2024-08-09T10:00:00Z,bid,9,1\nS{it},2024-08-09T10:00:01Z,trade,9,1\n");
     let rows = String::from_iter((0..SYMBOLS).map(rows));
     let desk = Desk::with(&format!("symbol,time,kind,price,size\n{rows}"));
     let (runtime, client) = connect(ClientOptions::new([&desk.0.address]));

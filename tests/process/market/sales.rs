@@ -54,9 +54,9 @@ fn bars_vwap_last_and_summaries_follow_the_conditions() {
 }
 
 #[test]
-fn volume_without_a_price_is_named_and_can_be_shown() {
+fn volume_without_a_price_has_a_bar() {
     let desk = desk();
-    desk.run("query ohlcv A").code(0).reports(&["no bar for 2 intervals", "--extended-hours"]);
+    assert_eq!(desk.rows("query ohlcv A")[2], "02:00,,,,,10,53,1");
     let filled = ["00:00,,,,,100,49,1", "01:00,50,50,50,50,1000,50,1", "02:00,50,50,50,50,10,53,1"];
     assert_eq!(desk.rows("query ohlcv A --fill previous --to @03"), filled);
     for times in ["--to @01", "--from @04"] {
@@ -120,7 +120,8 @@ fn real_bars_are_those_of_the_tape_from_memory_and_from_the_disk() {
             let words = Vec::from_iter(line.split_whitespace());
             let ended = if is_evicted { site.run(0, &words) } else { desk.0.run(&words) };
             let bar = |line| [2, 3, 4, 5, 6].map(|at| units(fields(line)[at]));
-            Vec::from_iter(ended.code(0).stdout.lines().skip(1).map(bar))
+            let has_open = |line: &&str| !fields(line)[2].is_empty();
+            Vec::from_iter(ended.code(0).stdout.lines().skip(1).filter(has_open).map(bar))
         };
         assert_eq!(bars(""), minutes_of(&text, ["BCHIMNPQRTUVZ47", "BCHIMNQRTUV7", "MQ9"]));
         let extended = ["BCHIMNPQRUVZ47", "BCHIMNQRUV7", "MQ9"];
@@ -222,7 +223,8 @@ fn conditions_on_rows_keep_reports_whole() {
         desk.feed_text("day.jsonl", &(trades() + &reports()), flags);
         assert_eq!(stored(&desk), RIGHT, "{flags}");
     }
-    let desk = Desk::with(&csv("id,price,size,cond", "00:01,7,50,1,a 00:02,8,51,1,a"));
+    let desk =
+        Desk::fed(&csv("id,price,size,cond", "00:01,7,50,1,a 00:02,8,51,1,a"), "--ignore cond");
     let rows = csv("type,id,price,size,cond", "00:09,bust,8,,,");
     desk.feed_text("busts.csv", &rows, "--map-kinds bust=cancel --where cond=a");
     assert_eq!(desk.rows("query trades A"), ["00:01,50,1,,7"]);

@@ -51,14 +51,15 @@ fn feed(desk: &Desk, rows: &[Row], flags: &str) -> BTreeMap<u64, u64> {
 fn feed_names_the_books_that_neither_file_has() {
     let desk = Desk::with(&csv("price,size", "00:00,1,1"));
     let (runtime, client) = connect(ClientOptions::new([&desk.0.address]));
-    let modes = ["append", "skip", "append --depth", "skip --depth"];
+    let client = client.allowing_gaps();
+    let modes = ["append --best-only", "skip --best-only", "append", "skip"];
     let cases = modes.into_iter().flat_map(|mode| [0, 1, 2].map(|source| (mode, source)));
     for (table, (mode, source)) in (1..).zip(cases) {
         let files = [rows(0, table.into()), rows(source, u64::from(table) + 100)];
         let flags = format!("--table {table} --order forward --overlap {mode}");
         assert!(feed(&desk, &files[0], &flags).is_empty());
         let told = feed(&desk, &files[1], &flags);
-        let step = if mode.ends_with("depth") { 1 } else { 2 };
+        let step = if mode.ends_with("best-only") { 2 } else { 1 };
         let is_of_a_file = |symbol: u64, time_ns: u64| {
             let series = Series { table, symbol: format!("S{symbol}"), kinds: None };
             let book = runtime.block_on(client.book(series, ..time_ns + 1, None)).expect("a book");

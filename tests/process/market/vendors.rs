@@ -108,7 +108,7 @@ fn trades_of_cme_get_the_same_quotes_by_either_time() {
     let desk = desk_with(&file, "--json");
     desk.feed(&file.display().to_string(), "--time recv --table 1");
     let [by_event, by_receipt] = [0, 1].map(|table| {
-        let line = format!("query trades ESH4 --with-quotes --limit 9999 --csv --table {table}");
+        let line = format!("query trades ESH4 --with-quotes --allow-gaps --csv --table {table}");
         let trades = desk.run(&line).code(0).stdout;
         Vec::from_iter(trades.lines().skip(1).map(|line| fields(line)[7..].join(",")))
     });

@@ -43,7 +43,7 @@ fn queries_have_the_best_of_all_venues_or_one_of_them() {
 fn book_of_a_quiet_venue_does_not_depend_on_the_start_of_a_query() {
     let row = |hour| {
         let venue = if hour == 0 { "Z" } else { "N" };
-        format!("A,2024-08-09T{hour:02}:00:00,{venue},10,1,{},1\n", 11 + hour)
+        format!("A,2024-08-09T{hour:02}:00:00Z,{venue},10,1,{},1\n", 11 + hour)
     };
     let rows = String::from_iter((0..13).map(row));
     let desk = Desk::with(&format!("symbol,time,exchange,bid,bid_size,ask,ask_size\n{rows}"));
@@ -58,7 +58,7 @@ fn book_of_a_quiet_venue_does_not_depend_on_the_start_of_a_query() {
 #[test]
 fn side_stands_while_its_venue_quotes_only_the_other_one() {
     let row = |hour| {
-        format!("A,2024-08-09T{hour:02}:00:00,K,{hour},\nA,2024-08-09T{hour:02}:30:00,N,1,300\n")
+        format!("A,2024-08-09T{hour:02}:00:00Z,K,{hour},\nA,2024-08-09T{hour:02}:30:00Z,N,1,300\n")
     };
     let rows = String::from_iter((1..14).map(row));
     let desk = Desk::with(&format!("symbol,time,exchange,bid,ask\nA,2024-08-09,K,1,200\n{rows}"));
@@ -111,7 +111,7 @@ fn venue_has_all_its_levels_again_after_a_night() {
     ];
     let text = format!("time,exchange,{},{}\n{}\n", level(0), level(1), rows.join("\n"));
     let desk = desk();
-    desk.feed_text("wide.csv", &text, "--symbol B --depth");
+    desk.feed_text("wide.csv", &text, "--symbol B --timezone UTC");
     assert_eq!(desk.rows("query book B --depth 1"), ["bid,1,10,2,", "ask,1,11,5,"]);
 }
 
@@ -119,8 +119,8 @@ fn venue_has_all_its_levels_again_after_a_night() {
 fn best_price_without_a_venue_replaces_only_its_side() {
     let rows = "00:00,ask,14,1,P 00:01,bid,5,1,P 00:02,bid,6,1,";
     let desk = Desk::with(&csv("kind,price,size,exchange", rows));
-    let book = desk.run("query book A --book top --json").code(0).json();
-    let quotes = desk.run("query quotes A --book top --csv").code(0).stdout.clone();
+    let book = desk.run("query book A --book top --json --allow-gaps").code(0).json();
+    let quotes = desk.run("query quotes A --book top --csv --allow-gaps").code(0).stdout.clone();
     assert_eq!(book["venues"], json!(["P"]));
     assert!(quotes.trim_end().ends_with(",6,1,14,1"), "{quotes}");
 }
@@ -131,7 +131,7 @@ fn later_tick_that_changes_no_book_ends_no_venue() {
     let book = desk.rows("query book A");
     desk.feed_text(
         "other.csv",
-        "symbol,time,kind,price,size\nA,2024-08-09T23:00:00,other,1,1\n",
+        "symbol,time,kind,price,size\nA,2024-08-09T23:00:00Z,other,1,1\n",
         "--json",
     );
     assert_eq!(desk.rows("query book A --book top"), book);
@@ -188,11 +188,20 @@ fn file_of_one_venue_replaces_no_other() {
     // The only print of P was a bad one, which the corrected tape lacks.
     desk.feed_text("tape.csv", &trades("00:01,N,9,1 00:03,K,9,2"), "--overlap replace");
     assert_eq!(desk.rows("query trades A"), ["00:01,9,1,,", "00:03,9,2,,"]);
+
+    // The busted trade was the only one of K, so the corrected file has one venue left.
+    desk.feed_text(
+        "busted.csv",
+        &trades("00:01,N,9,1 00:02,K,7,1 00:03,N,9,2"),
+        "--overlap replace",
+    );
+    desk.feed_text("corrected.csv", &trades("00:01,N,9,1 00:03,N,9,2"), "--overlap replace");
+    assert_eq!(desk.rows("query trades A"), ["00:01,9,1,,", "00:03,9,2,,"]);
 }
 
 #[test]
 fn samples_replace_those_that_an_earlier_release_has_stored_at_their_receipt() {
-    let old = "00:01,2024-08-09T10:00:01,9,1,11,1 00:02,2024-08-09T10:00:02,8,5,12,5";
+    let old = "00:01,2024-08-09T10:00:01Z,9,1,11,1 00:02,2024-08-09T10:00:02Z,8,5,12,5";
     let desk = Desk::with(&csv("received,bid,bid_size,ask,ask_size", old));
     let samples = "ts_recv,ts_event,rtype,publisher_id,symbol,bid_px_00,ask_px_00,bid_sz_00,ask_sz_00\n\
          2024-08-09T10:00:01Z,,195,2,A,9.0,11.0,1,1\n2024-08-09T10:00:02Z,,195,2,A,8.0,12.0,5,5\n";
@@ -203,8 +212,8 @@ fn samples_replace_those_that_an_earlier_release_has_stored_at_their_receipt() {
 
 #[test]
 fn late_row_hides_no_earlier_quote_of_its_time() {
-    let rows = "00:01,2024-08-09T10:00:01,8,12 00:03,2024-08-09T10:00:03,9,12 \
-                00:05,2024-08-09T10:00:05,7,12 00:01,2024-08-09T10:00:06,7,14";
+    let rows = "00:01,2024-08-09T10:00:01Z,8,12 00:03,2024-08-09T10:00:03Z,9,12 \
+                00:05,2024-08-09T10:00:05Z,7,12 00:01,2024-08-09T10:00:06Z,7,14";
     let desk = Desk::with(&csv("received,bid,ask", rows));
     assert_eq!(desk.rows("query book A --to @00:04"), ["bid,1,9,0,", "ask,1,12,0,"]);
 }
@@ -212,7 +221,7 @@ fn late_row_hides_no_earlier_quote_of_its_time() {
 #[test]
 fn book_at_a_time_is_that_of_the_rows_in_their_order() {
     let row = |event: &str, received: &str, rest: &str| {
-        format!("00:{event},2024-08-09T10:00:{received},{rest} ")
+        format!("00:{event},2024-08-09T10:00:{received}Z,{rest} ")
     };
     let rows =
         [row("01", "02", "9,1,11,1"), row("06", "07", "8,1,12,1"), row("03", "08", "7,1,13,1")];
@@ -252,7 +261,7 @@ fn queries_repeat_that_a_feed_has_mixed_a_book_until_it_is_replaced() {
     let queries =
         ["book A --to @00:03", "quotes A", "trades A --with-quotes", "ohlcv A --price bid"];
     for query in queries {
-        let ended = desk.run(&format!("query {query}")).code(0);
+        let ended = desk.run(&format!("query {query}")).code(1);
         ended.reports(&["mixed the quotes of two sources from 2024-08-09T10:00:02"]);
     }
     assert_eq!(desk.rows("query book A --to @00:01"), ["bid,1,9,0,", "ask,1,11,0,"]);
@@ -267,14 +276,14 @@ fn queries_repeat_that_a_feed_has_mixed_a_book_until_it_is_replaced() {
 fn skipped_row_is_a_gap_in_its_book_until_the_next_snapshot() {
     let desk = Desk::with(&csv("price,size", "00:00,1,1"));
     let rows = "00:00,true,bid,9,1 00:01,false,bid,9,zero 00:02,false,ask,11,1 00:03,true,bid,8,1";
-    let of_b = "B,2024-08-09T10:00:00,true,bid,5,1\nB,2024-08-09T10:00:04,false,bid,5,2\n";
+    let of_b = "B,2024-08-09T10:00:00Z,true,bid,5,1\nB,2024-08-09T10:00:04Z,false,bid,5,2\n";
     desk.feed_text("levels.csv", &(csv("is_snapshot,side,price,size", rows) + of_b), "--skip-bad");
-    desk.run("query book A --to @00:03").code(0).reports(&["its feed has skipped"]);
+    desk.run("query book A --to @00:03").code(1).reports(&["its feed has skipped"]);
     assert_eq!(desk.rows("query book A"), ["bid,1,8,1,"]);
     assert_eq!(desk.rows("query book B"), ["bid,1,5,2,"]);
     let rows = csv("is_snapshot,side,price,size", "00:09,true,bid,9,one 00:09,true,bid,8,1");
     desk.feed_text("first.csv", &rows, "--skip-bad");
-    desk.run("query book A").code(0).reports(&["its feed has skipped"]);
+    desk.run("query book A").code(1).reports(&["its feed has skipped"]);
 }
 
 #[test]

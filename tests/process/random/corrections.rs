@@ -93,7 +93,7 @@ fn produce(o: &mut Operator, due: &mut Vec<Print>) {
         let seeds = vec![o.site.nodes[at].address.clone()];
         let options = ClientOptions { seeds, ..crate::access::options(&o.site, "desk") };
         let connecting = Client::connect(options, LONG);
-        let client = runtime.block_on(connecting).expect("a client").within(LONG);
+        let client = runtime.block_on(connecting).expect("a client").within(LONG).allowing_gaps();
         let opening = client.named_producer("desk", Default::default(), Default::default());
         let mut producer = runtime.block_on(opening).expect("a producer");
         let names = Vec::from_iter((0..SYMBOLS).map(|number| format!("C{number}")));
@@ -200,7 +200,7 @@ fn stored(o: &mut Operator) -> Vec<(Print, String)> {
         let price = fields[3].parse().expect("a price");
         (Print { symbol: fields[0].into(), kind: fields[2].into(), time, price }, fields[9].into())
     };
-    let lines = o.site.run(at, &["export", "--table", "1"]).code(0).stdout;
+    let lines = o.site.run(at, &["export", "--table", "1", super::export::GAPS]).code(0).stdout;
     let mut all: Vec<_> = lines.lines().skip(1).map(read).collect();
     all.sort();
     all

@@ -7,12 +7,14 @@ use std::collections::BTreeMap;
 use zepto_tests::harness::Site;
 
 const TIMES: DateTimeParser = DateTimeParser::new();
+/// The account knows which ticks a loss has taken, so reads give what is left.
+pub const GAPS: &str = "--allow-gaps";
 
 /// Exports all ticks through a node, or tells why that has failed. Every other node merges them.
 #[track_caller]
 pub fn ticks(site: &Site, node: usize) -> Result<Ticks, String> {
     let order = ["symbol", "time"][node % 2];
-    let ended = site.run(node, &["export", "--order", order, "--with", "side,id"]);
+    let ended = site.run(node, &["export", "--order", order, "--with", "side,id", GAPS]);
     if !ended.status.success() {
         return Err(ended.stderr);
     }
@@ -30,26 +32,26 @@ pub fn ticks(site: &Site, node: usize) -> Result<Ticks, String> {
     Ok(ticks)
 }
 
-/// Checks that a join has the first exported trades of a symbol, or tells why it has failed.
+/// Checks that a join has the exported trades of a symbol, or tells why it has failed.
 #[track_caller]
 pub fn check_join(site: &Site, node: usize, exported: &Ticks) -> Result<(), String> {
     let Some((symbol, trades)) = exported.iter().next() else { return Ok(()) };
     let ended =
-        site.run(node, &["query", "trades", symbol, "--with-quotes", "--after", "1s", "--json"]);
+        site.run(node, &["query", "trades", symbol, "--with-quotes", "--after=1s", "--json", GAPS]);
     if !ended.status.success() {
         return Err(ended.stderr);
     }
     let answer = ended.json();
     let times =
         answer["trades"].as_array().expect("trades").iter().map(|it| it["time_ns"].as_u64());
-    assert!(times.eq(trades.iter().take(1000).map(|it| Some(it.0))), "the join is wrong: {answer}");
+    assert!(times.eq(trades.iter().map(|it| Some(it.0))), "the join is wrong: {answer}");
     Ok(())
 }
 
 /// Checks that the bars of all symbols have the exported trades, or tells why they have failed.
 #[track_caller]
 pub fn check_bars(site: &Site, node: usize, exported: &Ticks) -> Result<(), String> {
-    let ended = site.run(node, &["query", "ohlcv", "*", "--interval", "1mo", "--csv"]);
+    let ended = site.run(node, &["query", "ohlcv", "*", "--interval", "1mo", "--csv", GAPS]);
     if !ended.status.success() {
         return Err(ended.stderr);
     }

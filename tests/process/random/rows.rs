@@ -1,5 +1,6 @@
 //! A file of wide rows whose feed is killed, and then a node. No reader may see half a row.
 
+use super::export::GAPS;
 use super::operator::Operator;
 use rustix::process::Signal;
 use std::fmt::Write as _;
@@ -52,7 +53,7 @@ pub fn killed_feed(o: &mut Operator) {
     std::fs::write(&file, text).expect("a file");
     let from = START_NS.to_string();
     let limit = ROWS.to_string();
-    let mut watch = vec!["watch", "R*", table, "--csv", "--from", &from, "--limit", &limit];
+    let mut watch = vec!["watch", "R*", table, "--csv", "--from", &from, "--limit", &limit, GAPS];
     watch.extend(o.site.nodes.iter().flat_map(|node| ["--at", &node.address]));
     let watch = o.site.spawn(&watch);
 
@@ -62,7 +63,7 @@ pub fn killed_feed(o: &mut Operator) {
     feed.signal(Signal::KILL);
     o.has_killed_client = true;
     feed.wait_for_any_end(LONG);
-    let export = |o: &Operator| numbers(&o.site.run(0, &["export", table]).code(0).stdout);
+    let export = |o: &Operator| numbers(&o.site.run(0, &["export", table, GAPS]).code(0).stdout);
     let stored = export(o).len();
     o.note(format!("{stored} rows are stored"));
 

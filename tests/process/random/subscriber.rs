@@ -67,7 +67,8 @@ impl Subscriber {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("a runtime");
         let seeds = crate::access::options(site, "watcher");
-        let mut client = runtime.block_on(Client::connect(seeds, SOON)).expect("a client");
+        let client = runtime.block_on(Client::connect(seeds, SOON)).expect("a client");
+        let mut client = client.allowing_gaps();
         if site.ucx.is_some() {
             client = runtime.block_on(client.over_ucx()).expect("UCX");
         }

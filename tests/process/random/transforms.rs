@@ -5,7 +5,7 @@ use crate::transforms::{command, replayed, trades, wait_for};
 use zepto_tests::harness::{LONG, Process};
 
 const ROUND: u64 = 5_000;
-const BARS: &str = r#"bars.wasm T* --table 2 --config {"count":3}"#;
+const BARS: &str = r#"bars.wasm T* --table 2 --allow-gaps --config {"count":3}"#;
 
 pub fn killed_runner(o: &mut Operator) {
     // The rebuild makes this independent of an earlier turn, also if the name was lost since.

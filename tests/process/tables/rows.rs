@@ -180,7 +180,10 @@ fn added_field_changes_no_row_and_corrections_take_whole_rows() {
     let (other, text) = file("other.csv", ",trades", &["1,9,1,2,5,", "2,3,2,9,6,", "3,4,3,4,7,8"]);
     assert_eq!(shop.send(&other, "--table bars --overlap skip").code(0).json()["acked"], 3);
     assert_eq!(shop.out("query count --table bars"), "6\n");
-    assert_eq!(shop.send(&other, "--table bars --overlap replace").code(0).json()["replaced"], 6);
+    let refused = shop.send(&other, "--table bars --overlap replace").code(1);
+    refused.reports(&["2 rows of `A` are stored at 2024-08-09T10:00:00Z", "has 6 stored rows"]);
+    let day = "--table bars --overlap replace --replace-from 2024-08-09 --replace-to 2024-08-10";
+    assert_eq!(shop.send(&other, day).code(0).json()["replaced"], 6);
     assert_eq!(shop.rows("bars"), text);
     let (narrow, _) = file("narrow.csv", "", &["1,1,1,1,1"; 3]);
     assert_eq!(shop.send(&narrow, "--table bars --overlap replace").code(0).json()["replaced"], 3);
@@ -203,7 +206,7 @@ fn repeated_feed_counts_wide_rows() {
 }
 
 #[test]
-fn replacement_with_a_long_gap_is_refused_and_leaves_no_row_twice() {
+fn replacement_takes_the_rows_in_a_gap_only_if_their_times_are_named() {
     let shop = Shop::with("signals", "a");
     let file = |name, minutes: Vec<u64>, value| {
         let line = |minute| format!("A,{},{value}\n", 1_704_067_200 + 60 * minute);
@@ -211,12 +214,44 @@ fn replacement_with_a_long_gap_is_refused_and_leaves_no_row_twice() {
     };
     shop.send(&file("old.csv", (0..300).collect(), 1), "--table signals").code(0);
     let new = file("new.csv", (0..100).chain(250..300).collect(), 2);
-    let refused = shop.send(&new, "--table signals --overlap replace").code(1);
-    assert!(refused.stderr.contains("--replace-from"), "{}", refused.stderr);
+    let fed = shop.send(&new, "--table signals --overlap replace").code(0);
+    assert_eq!((&fed.json()["replaced"], &*fed.stderr), (&json!(150), ""));
     assert_eq!(shop.out("query count --table signals"), "300\n");
     let day = "--replace-from 2024-01-01 --replace-to 2024-01-02";
     shop.send(&new, &format!("--table signals --overlap replace {day}")).code(0);
     assert_eq!(shop.out("query count --table signals"), "150\n");
+}
+
+#[test]
+fn corrections_replace_only_the_rows_of_their_symbols_and_times() {
+    let shop = Shop::with("wide", WIDE_FIELDS);
+    let text = |rows: &[(&str, u64, u64)]| {
+        let line = |(symbol, day, value): &(&str, u64, u64)| {
+            format!("{symbol},2024-07-{day:02}T00:00:00.000000000Z,{value},1,1,1,1,1,{value}\n")
+        };
+        format!("symbol,time,a,b,c,d,e,f,g\n{}", String::from_iter(rows.iter().map(line)))
+    };
+    let replace = |name, rows: &[_]| {
+        shop.send(&shop.file(name, &text(rows)), "--table wide --overlap replace")
+    };
+    let days = |symbol| (1..=20).map(move |day| (symbol, day, 1));
+    let mut rows = Vec::from_iter(["A", "B", "C"].into_iter().flat_map(days));
+    shop.send(&shop.file("old.csv", &text(&rows)), "--table wide").code(0);
+
+    let fixes = [("A", 3, 2), ("A", 19, 2), ("B", 20, 2), ("A", 21, 2), ("B", 21, 2), ("C", 21, 2)];
+    let fed = replace("night.csv", &fixes).code(0).json();
+    assert_eq!([&fed["acked"], &fed["replaced"], &fed["stray"]], [6, 3, 0]);
+    rows.retain(|row| !fixes.iter().any(|fix| (fix.0, fix.1) == (row.0, row.1)));
+    rows.extend(fixes);
+    rows.sort_unstable();
+    assert_eq!(shop.rows("wide"), text(&rows));
+
+    // Three fills of one time, of which the input has one that is stored.
+    let fills = [("D", 1, 1), ("D", 1, 2), ("D", 1, 3)];
+    replace("fills.csv", &fills).code(0);
+    replace("fill.csv", &fills[..1]).code(1).reports(&["3 rows of `D`", "has only 1"]);
+    rows.extend(fills);
+    assert_eq!(shop.rows("wide"), text(&rows));
 }
 
 #[test]

@@ -103,6 +103,7 @@ fn power_cut_of_the_cluster_leaves_the_output_of_the_logged_input_and_asks_for_a
     // The cluster cannot tell whether it has lost ticks that the runner has not seen.
     run(&site, &words()).code(1).reports(&["the input has a gap", "--rebuild-from"]);
     assert_eq!(stored(&site, "bars"), expected);
+    site.run(0, &["losses", "--clear"]).code(0);
     feed(&site, 6000..9000);
     completes(&site, live(&site, &words().replace("--from", "--rebuild-from")), 9000);
 }

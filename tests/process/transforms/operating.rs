@@ -2,6 +2,7 @@
 
 use super::{STEP_NS, command, feed, live, replayed, run, stop, stored, wait_for};
 use crate::journal::{in_memory, journaled};
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -15,7 +16,7 @@ fn metric(runner: &Process, name: &str) -> f64 {
     let said = runner.stderr();
     let address = said.split("metrics at http://").nth(1).and_then(|it| it.split('/').next());
     let mut connection = TcpStream::connect(address.expect("an address")).expect("a connection");
-    connection.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n").expect("a request");
+    connection.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("a request");
     let mut page = String::new();
     connection.read_to_string(&mut page).expect("a page");
     let value =
@@ -87,13 +88,36 @@ fn lost_folder_and_changes_are_refused_until_a_rebuild_replaces_the_output() {
     expected.extend(replayed(&site, &format!("{twos} --from {from_ns}")));
     expected.sort_unstable();
     fs::remove_dir_all(state).expect("a folder");
-    let runner = live(&site, &format!("{twos} {LIVE} --rebuild-from {from_ns}"));
+    let rebuild = format!("{twos} {LIVE} --rebuild-from {from_ns}");
+    run(&site, &rebuild).code(1).reports(&["--replace-all to delete 3,000 rows"]);
+    let runner = live(&site, &format!("{rebuild} --replace-all"));
     runner.wait_for("keeps what it had of 1 symbol, such as \"OTHER\"", LONG);
     drop(runner);
     wait_for(&site, &mut live(&site, &format!("{twos} {LIVE}")), "bars", &expected);
     run(&site, &of_copy).code(1).reports(&["another folder has taken this name"]);
     site.run(0, &["producers", "--forget", "bars"]).code(0);
     run(&site, &format!("{twos} {LIVE}")).code(1).reports(&["has forgotten this name"]);
+}
+
+#[test]
+fn rebuild_replaces_its_own_rows_and_none_of_another_writer() {
+    let site = journaled(1, "");
+    let bars = |count: u64| format!(r#"bars.wasm T* --config {{"count":{count}}}"#);
+    feed(&site, 0..2000);
+    // Each runner is killed, so that its last output is only in its log.
+    for (count, begin) in [(1, "--from"), (2, "--rebuild-from"), (3, "--rebuild-from")] {
+        let words = format!("{} --name bars --into bars --state state {begin} 0", bars(count));
+        let _runner = live(&site, &words);
+        let expected = replayed(&site, &bars(count));
+        eventually("the new output", LONG, || (stored(&site, "bars") == expected).then_some(()));
+    }
+    let mine = site.path().join("mine.csv");
+    fs::write(&mine, format!("symbol,time,open\nT7,{},1\n", START_NS + 1)).expect("a file");
+    site.feed_with(&mine, &["--table=bars"]).wait(LONG).code(0);
+    let before = stored(&site, "bars");
+    let words = format!("{} --name bars --into bars --state state --rebuild-from 0", bars(4));
+    run(&site, &words).code(1).reports(&["rows of \"T7\"", "another writer"]);
+    assert_eq!(stored(&site, "bars"), before);
 }
 
 #[test]
@@ -106,7 +130,10 @@ fn folder_stays_bounded_and_keeps_the_module_of_its_release() {
     wait_for(&site, &mut runner, "bars", &replayed(&site, bars));
     stop(runner);
     let state = site.path().join("state/zepto-run-1");
-    assert_eq!(system::entries(&state), ["module.wasm", "state"]);
+    assert_eq!(
+        BTreeSet::from_iter(system::entries(&state)),
+        ["module.wasm", "output", "state"].map(String::from).into()
+    );
     let bytes = fs::metadata(state.join("state")).expect("a file").len();
     assert!(bytes < 6 << 20, "{bytes} bytes are left of 19 MB");
 

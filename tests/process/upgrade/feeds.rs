@@ -18,8 +18,13 @@ fn check_continued(release: Release, differs: bool) {
         let table: u16 = name.trim_end_matches(".csv").parse().expect("a number");
         let feed = |table: u16, more: &[&str]| {
             let table = format!("--table={table}");
-            let feed = site.feed_with(&folder.join(&name), &[&[&*table], more].concat());
-            feed.wait(LONG).code(0);
+            let run = |zone: &[&str]| {
+                site.feed_with(&folder.join(&name), &[&[&*table], more, zone].concat()).wait(LONG)
+            };
+            let fed = run(&[]);
+            // Earlier releases took times without a zone for UTC.
+            if fed.stderr.contains("--timezone UTC") { run(&["--timezone=UTC"]) } else { fed }
+                .code(0);
         };
         // The last column counts the ticks of a partition.
         let stored = |table: u16| {

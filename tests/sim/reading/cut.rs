@@ -63,7 +63,12 @@ impl World {
             return None;
         }
         let cluster = view.placement().cluster;
-        let cut = Cut { cluster, index: it.index, ends: it.ends.values().copied().collect() };
+        let cut = Cut {
+            cluster,
+            index: it.index,
+            ends: it.ends.values().copied().collect(),
+            lost: <_>::default(),
+        };
         let sent = self.feeders.iter().map(|one| one.sent.max(one.rows.len() as u64)).collect();
         let mut acknowledged = core::mem::take(&mut it.acknowledged);
         // A feed stores lost ticks again, at any later time.

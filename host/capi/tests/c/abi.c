@@ -54,7 +54,7 @@ static void open_node(const char *directory, const char *plugin) {
   char toml[2048];
   int length = snprintf(toml, sizeof toml,
                         "node_id = 'abi'\nlisten = '127.0.0.1:0'\ndata_dir = '%s'\n"
-                        "[cluster]\ncopies = 1\n",
+                        "[cluster]\ncopies = 1\n[journal]\nenabled = false\n",
                         directory);
   if (plugin != NULL)
     length += snprintf(toml + length, sizeof toml - (size_t)length,
@@ -118,7 +118,7 @@ static void test_polled_node(const char *directory) {
   pthread_t other;
   snprintf(toml, sizeof toml,
            "node_id = 'polled'\nlisten = '127.0.0.1:0'\ndata_dir = '%s-polled'\nshards = 2\n"
-           "memory = '16MiB'\n[cluster]\ncopies = 1\n",
+           "memory = '16MiB'\n[cluster]\ncopies = 1\n[journal]\nenabled = false\n",
            directory);
   GIVES(ZEPTO_E_UNSUPPORTED, zepto_node_poll(node, &work, &error));
   GIVES(ZEPTO_E_INVALID, zepto_node_poll(NULL, &work, &error));
@@ -615,8 +615,10 @@ static void test_ids_of_other_clients(void) {
   EXPECT(zepto_ingest(producer, &tick) == ZEPTO_OK);
   /* If the node is slow to answer, the tick is taken, and refused later. */
   tick.symbol++;
-  do EXPECT(zepto_flush(producer, 10 * SECOND, &account) == ZEPTO_OK && account.refused < 100);
-  while ((status = zepto_ingest(producer, &tick)) == ZEPTO_OK);
+  do {
+    status = zepto_flush(producer, 10 * SECOND, &account);
+    EXPECT(status == (account.newly_refused ? ZEPTO_E_REFUSED : ZEPTO_OK) && account.refused < 100);
+  } while ((status = zepto_ingest(producer, &tick)) == ZEPTO_OK);
   EXPECT(status == ZEPTO_E_NOT_FOUND && account.acknowledged == 2);
   EXPECT(zepto_refused_next(issuer, &back, NULL) == ZEPTO_E_UNSUPPORTED);
   EXPECT(zepto_refused_next(producer, NULL, NULL) == ZEPTO_E_INVALID);
@@ -1131,7 +1133,7 @@ static void cycles(long count) {
   EXPECT(resident_kib() < after_half + 8192);
 }
 
-/* The node of a program has no journal until it is switched on. */
+/* The journal of this node is off until it is switched on. */
 static void test_journal(void) {
   const zepto_producer_options synced = { .struct_size = sizeof synced,
                                           .durability = ZEPTO_DURABILITY_SYNCED };

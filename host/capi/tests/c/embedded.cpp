@@ -29,6 +29,12 @@ static std::string config(const std::string &name, const std::string &more = "")
          name + "'\n[cluster]\npartition_bits = 4\n" + more;
 }
 
+static zepto::client allowing_gaps(const zepto::node &node) {
+  zepto::client_options options{{std::string(node.address())}};
+  options.allow_gaps = true;
+  return zepto::client::open(options);
+}
+
 static void send(const zepto::client &client, const char *name, uint64_t from_ns, uint64_t count) {
   auto producer = client.producer();
   zepto::tick tick{};
@@ -36,6 +42,10 @@ static void send(const zepto::client &client, const char *name, uint64_t from_ns
   for (tick.event_time_ns = from_ns; tick.event_time_ns < from_ns + count; tick.event_time_ns++)
     EXPECT(producer.ingest_wait(tick, 60s) == zepto::ok);
   EXPECT(producer.flush(60s));
+}
+
+static uint64_t count(const zepto::client &client, const char *name) {
+  return client.count({name, 0, 0, 0, {ZEPTO_KIND_OTHER}});
 }
 
 static int64_t rows(zepto::scanner &scan) { return std::distance(scan.begin(), scan.end()); }
@@ -67,7 +77,7 @@ static std::string test_quiet_restart() {
     std::cerr << std::string(text) + '\n';
     warnings++;
   });
-  const std::string toml = config("journal", "[journal]\nenabled = true");
+  const std::string toml = config("journal");
   auto node = zepto::node::open(toml);
   std::string position;
   send(node.client(), "A", start, 3);
@@ -89,7 +99,8 @@ static std::string test_quiet_restart() {
 }
 
 static void test_gaps(std::string position) {
-  const std::string toml = config("gaps", "[retention]\nticks_per_symbol = 1000");
+  const std::string toml =
+      config("gaps", "[journal]\nenabled = false\n[retention]\nticks_per_symbol = 1000");
   auto node = zepto::node::open(toml);
   send(node.client(), "A", start, 2);
   THROWS(ZEPTO_E_INVALID, replay(node.client(), position));
@@ -97,8 +108,10 @@ static void test_gaps(std::string position) {
   EXPECT(replay(node.client(), position) == "..");
   node = {};
   node = zepto::node::open(toml);
-  const auto client = node.client();
+  const auto client = allowing_gaps(node);
   send(client, "A", start, 3);
+  THROWS(ZEPTO_E_GONE, count(node.client(), "A"));
+  EXPECT(count(client, "A") == 3);
   EXPECT(replay(client, position) == "4...");
 
   send(client, "B", start, 5);
@@ -158,7 +171,7 @@ static void test_scans_and_units() {
 
 static void test_books_and_replays() {
   auto node = zepto::node::open(config("books"));
-  const auto client = node.client();
+  const auto client = allowing_gaps(node);
   auto producer = client.producer();
   const auto order = [&](uint64_t time, uint8_t mark, uint8_t side, uint64_t id, int64_t price) {
     zepto::tick tick{};
@@ -173,6 +186,7 @@ static void test_books_and_replays() {
   order(2, 'A', 'B', 2, 99);
   order(3, 'A', 'A', 3, 103);
   order(3'000'000'000, 'M', 'B', 1, 101);
+  THROWS(ZEPTO_E_GONE, node.client().book({"B"}));
   const zepto::book book = client.book({"B", 0, start + 4});
   EXPECT(!book.has_beginning && book.bids.size() == 1 && book.asks.at(0).price == 103);
   EXPECT(book.bids[0].price == 99 && book.bids[0].size == 10 && book.bids[0].orders == 2);
@@ -350,6 +364,49 @@ static void test_from_stored_to_live() {
   test_live_books(client, producer);
 }
 
+static void test_ends_of_producers() {
+  auto node = zepto::node::open(config("ends"));
+  const auto client = node.client();
+  const auto taking = [&](const char *name) {
+    auto producer = client.producer();
+    zepto::tick tick{};
+    tick.symbol = producer.symbol(name);
+    for (tick.event_time_ns = start; tick.event_time_ns < start + 180; tick.event_time_ns++)
+      EXPECT(producer.ingest_wait(tick, 60s) == zepto::ok);
+    return producer;
+  };
+  taking("dropped");
+  taking("closed").close();
+  EXPECT(count(client, "dropped") == 180 && count(client, "closed") == 180);
+
+  // The successor of a named producer fences it, so its ticks are refused.
+  const auto fenced = [&](const char *name) {
+    auto producer = client.named_producer(name);
+    zepto::tick tick{};
+    tick.symbol = producer.symbol(name);
+    tick.event_time_ns = start;
+    EXPECT(producer.ingest(tick) == zepto::ok && producer.flush(60s));
+    auto successor = client.named_producer(name);
+    for (int sent = 0; sent < 2; sent++) EXPECT(successor.ingest(tick) == zepto::ok);
+    EXPECT(successor.flush(60s) && producer.ingest(tick) == zepto::ok);
+    return producer;
+  };
+  auto flushed = fenced("flushed");
+  zepto::account account;
+  EXPECT(zepto_flush(flushed.raw(), 60'000'000'000, &account) == ZEPTO_E_REFUSED);
+  EXPECT(account.newly_refused == 1 && !flushed.flush(60s));
+  flushed.close();
+  THROWS(ZEPTO_E_REFUSED, fenced("unflushed").close());
+
+  auto stranded = taking("stranded"), abandoned = taking("abandoned");
+  node.stop();
+  const auto begun = std::chrono::steady_clock::now();
+  abandoned.abandon();
+  abandoned = {};
+  EXPECT(std::chrono::steady_clock::now() - begun < 10s);
+  THROWS(ZEPTO_E_TIMEOUT, stranded.close());
+}
+
 // The preset finds this mistake, before any plugin is loaded.
 static void test_presets(const std::string &plugin) try {
   zepto::node::open(config("presets", "[[plugins]]\nconfig = 1\nfile = '" + plugin + "'"));
@@ -366,5 +423,6 @@ int main(int argc, char **argv) {
   test_scans_and_units();
   test_books_and_replays();
   test_from_stored_to_live();
+  test_ends_of_producers();
   test_presets(argv[2]);
 }

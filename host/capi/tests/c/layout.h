@@ -45,7 +45,7 @@ AT(zepto_tick, price, 32);
 AT(zepto_tick, size, 40);
 AT(zepto_tick, user, 48);
 
-HOLDS(sizeof(zepto_account) == 240);
+HOLDS(sizeof(zepto_account) == 248);
 AT(zepto_account, struct_size, 0);
 AT(zepto_account, parked_for, 4);
 AT(zepto_account, accepted, 8);
@@ -54,6 +54,7 @@ AT(zepto_account, refused, 24);
 AT(zepto_account, in_flight, 32);
 AT(zepto_account, parked, 40);
 AT(zepto_account, refused_by, 48);
+AT(zepto_account, newly_refused, 240);
 
 HOLDS(sizeof(zepto_member) == 80);
 AT(zepto_member, struct_size, 0);

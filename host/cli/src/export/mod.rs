@@ -94,6 +94,7 @@ pub async fn run(args: ExportArgs) -> Result<(), Failure> {
     let cluster = &args.cluster;
     let doing = args.cluster.doing("export");
     let client = cluster.connect("export", &doing, &mut signals).await?.within(args.timeout);
+    let client = args.gaps.client(&client);
     let is_stream = output.is_stream();
     let written = async {
         let table = ChosenTable::find(&client, args.selection.table()).await;
@@ -208,7 +209,7 @@ impl<'a> Scans<'a> {
         Ok(Self { args, client, content, series, selections, ticks: Cell::new(0) })
     }
 
-    /// Looks for lost ticks before and after `work`.
+    /// Runs `work`, with a warning of the gaps that the user has allowed.
     async fn check_gaps(
         &self,
         work: impl Future<Output = Result<Exported, Failure>>,

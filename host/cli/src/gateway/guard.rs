@@ -3,11 +3,9 @@
 //! A browser names the site of a script in `Origin`. A site can also point its own name at the
 //! gateway, and then it is the same origin; so without TLS, only known names are answered.
 
-use std::net::IpAddr;
-
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS,
-    CACHE_CONTROL, HOST, ORIGIN, VARY, X_CONTENT_TYPE_OPTIONS,
+    CACHE_CONTROL, ORIGIN, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
@@ -69,13 +67,8 @@ impl Guard {
                 "pages of {origin:?} may not use this gateway; start it with --allow-origin"
             ));
         }
-        let Some(known) = &self.hosts else { return Ok(()) };
-        let host = request.get(HOST).and_then(|it| Authority::try_from(it.as_bytes()).ok());
-        let host = host.map(|it| it.host().to_ascii_lowercase()).unwrap_or_default();
-        let is_address = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-        if is_address || host == "localhost" || known.contains(&host) {
-            return Ok(());
-        }
+        let foreign = |known: &Vec<String>| zepto_node::foreign_host(request, known);
+        let Some(host) = self.hosts.as_ref().and_then(foreign) else { return Ok(()) };
         forbidden(format!(
             "this gateway does not know itself as {host:?}; start it with --allow-host, or use its \
              address"

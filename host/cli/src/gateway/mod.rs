@@ -37,6 +37,7 @@ use zepto_console::argument::addresses;
 use zepto_console::failure::Failure;
 use zepto_console::signal::{Signals, stdin_end};
 use zepto_console::{format, remark};
+use zepto_rpc::LocalUsers;
 use zepto_rpc::secure::{Certificates, TlsFiles};
 
 use guard::Guard;
@@ -80,6 +81,10 @@ pub struct GatewayArgs {
     /// Name by which callers without TLS reach it, besides localhost and addresses; may be repeated
     #[arg(long, value_name = "NAME", value_parser = guard::parse_host)]
     allow_host: Vec<String>,
+    /// On loopback, serve this user of the machine without a key, besides the gateway's own, its
+    /// group and root: a name, a number, @GROUP, or '*'; may be repeated
+    #[arg(long, value_name = "USER")]
+    allow_user: Vec<String>,
     /// Where a measurement of line protocol goes, with the parameters of POST /v1/ticks, such as
     /// 'trades?table=0&columns=symbol=pair'; may be repeated [default: to the table of its name]
     #[arg(long, value_name = "NAME?PARAMETERS", value_parser = write::parse_mapping)]
@@ -104,6 +109,8 @@ struct Gateway {
     /// The addresses of nodes.
     at: Vec<String>,
     guard: Guard,
+    /// On loopback: the users who need no key.
+    users: Option<LocalUsers>,
     sessions: Sessions,
     requests: Slots,
     streams: Slots,
@@ -130,6 +137,7 @@ pub async fn run(args: GatewayArgs) -> Result<(), Failure> {
     let has_tls = certificates.is_some();
     let gateway = Arc::new(Gateway {
         guard: Guard::new(args.allow_origin, (!has_tls).then_some(args.allow_host)),
+        users: address.ip().is_loopback().then(|| LocalUsers::and(&args.allow_user)),
         sessions: Sessions::new(
             args.at.clone(),
             !address.ip().is_loopback() && !args.insecure_bind,

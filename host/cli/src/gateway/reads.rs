@@ -49,11 +49,7 @@ pub(super) async fn answer(
     let turn = gateway.requests.take(TURN_WITHIN).await?;
     let form = Form::named(parameters.get("format"));
     let (answer, awaited) = body::channel(form);
-    let to = Destination {
-        file: Box::new(answer.clone()),
-        format: form.format(),
-        needs_whole_books: !parameters.allows_gaps(),
-    };
+    let to = Destination { file: Box::new(answer.clone()), format: form.format() };
     let notes = Notes::default();
     let noted = notes.clone();
     let note = move |remark: &str| noted.take(remark);
@@ -97,7 +93,7 @@ impl Read {
             question => {
                 let mut args: Box<ExportArgs> = parameters.arguments(&EXPORT, None)?;
                 args.cluster.at = at.into();
-                args.gaps.fail_on_loss = !parameters.allows_gaps();
+                args.gaps.allow_gaps = parameters.allows_gaps();
                 return Ok(Self::Export { args, wants_rows: question == Question::Rows });
             }
         };
@@ -106,7 +102,7 @@ impl Read {
         }
         let mut args: Box<QueryArgs> = parameters.arguments(&QUERY, Some(query))?;
         args.cluster.at = at.into();
-        args.gaps.fail_on_loss = !parameters.allows_gaps();
+        args.gaps.allow_gaps = parameters.allows_gaps();
         let points = parameters.get("points").map(|text| match text.parse() {
             _ if args.interval.is_some() => Err("give points or interval, not both"),
             Ok(points @ 2..) => Ok(points),
@@ -117,8 +113,6 @@ impl Read {
         args.interval = args.interval.or(points.map(|_| Period::Month));
         query::check(&args)?;
         check_limits(&args)?;
-        // Nothing in CSV would show that a default limit has cut the answer.
-        args.limit = args.limit.or(Some(u64::MAX));
         Ok(Self::Query { args, points })
     }
 
@@ -152,7 +146,7 @@ impl Read {
                 out.finish()
             }
             Self::Export { args, wants_rows } => {
-                let client = client.within(args.timeout);
+                let client = args.gaps.client(client).within(args.timeout);
                 let name = args.selection.table();
                 let table = ChosenTable::find_for(&client, name, wants_rows).await;
                 let table = args.cluster.explain("export", table)?;
@@ -168,7 +162,7 @@ impl Read {
             }
             Self::Query { mut args, points } => {
                 if let Some(points) = points {
-                    let client = client.within(args.timeout);
+                    let client = args.gaps.client(client).within(args.timeout);
                     args.interval = Some(points::interval(&args, &client, points).await?);
                 }
                 query::answer(&args, client, Some(to)).await

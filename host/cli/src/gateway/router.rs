@@ -43,8 +43,8 @@ async fn answer(
     body: Body,
 ) -> Result<Response, Problem> {
     let path = request.uri.path();
-    // Probes come by any name, and tell nothing.
-    if !matches!(path, "/healthz" | "/readyz") {
+    // Beyond loopback, probes come by any name.
+    if gateway.users.is_some() || !matches!(path, "/healthz" | "/readyz") {
         gateway.guard.check(&request.headers)?;
     }
     let methods = match [false, true].map(|is_write| Route::at(is_write, path).is_some()) {
@@ -88,7 +88,7 @@ async fn ask(
         return Err(Problem::new(StatusCode::HTTP_VERSION_NOT_SUPPORTED, text));
     }
     let parameters = Parameters::read(route, &request.uri)?;
-    let login = Login::of(&request.headers)?;
+    let login = Login::of(request)?;
     let answered = match route.question {
         Question::Stream => stream::open(gateway, &login, &parameters, &request.headers).await,
         Question::File | Question::Lines => write::answer(gateway, &login, &parameters, body).await,

@@ -19,6 +19,7 @@ use tokio::sync::RwLock;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
+use zepto_rpc::Stranger;
 use zepto_rpc::secure::Certificates;
 
 use super::limits::{
@@ -103,11 +104,16 @@ async fn serve_socket(mut socket: TcpStream, tls: Option<TlsAcceptor>, gateway: 
     let served = async {
         socket.set_nodelay(true)?;
         set_tcp_user_timeout(&socket, STALLED_AFTER.as_millis() as u32)?;
+        let stranger = match &gateway.users {
+            Some(users) => users.check(socket.peer_addr()?, socket.local_addr()?).await.err(),
+            None => None,
+        };
         match tls {
             Some(tls) => {
-                serve_http(timeout(HEAD_WITHIN, tls.accept(&mut socket)).await??, gateway).await
+                let secure = timeout(HEAD_WITHIN, tls.accept(&mut socket)).await??;
+                serve_http(secure, stranger, gateway).await
             }
-            None => serve_http(&mut socket, gateway).await,
+            None => serve_http(&mut socket, stranger, gateway).await,
         }
     };
     if let Err(error) = served.await {
@@ -122,6 +128,7 @@ async fn serve_socket(mut socket: TcpStream, tls: Option<TlsAcceptor>, gateway: 
 
 async fn serve_http(
     socket: impl AsyncRead + AsyncWrite + Unpin,
+    stranger: Option<Stranger>,
     gateway: Arc<Gateway>,
 ) -> io::Result<()> {
     let mut stop = gateway.stop.subscribe();
@@ -129,8 +136,12 @@ async fn serve_http(
     let writes = Arc::new(RwLock::new(()));
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
         let gateway = Arc::clone(&gateway);
-        let (head, body) = request.into_parts();
+        let (mut head, body) = request.into_parts();
+        head.extensions.insert(stranger.clone());
         let is_write = head.method == Method::POST;
+        if let Some(why @ Stranger::Unknown(_)) = stranger.as_ref().filter(|_| is_write) {
+            tracing::warn!(%why, "a write has no known user, perhaps because its caller has left");
+        }
         let response = async move { router::respond(&gateway, &head, Body::new(body)).await };
         if !is_write {
             return response.map(Ok).left_future();

@@ -6,12 +6,14 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use axum::http::StatusCode;
 use axum::http::header::AUTHORIZATION;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::request::Parts;
 use tokio::time::Instant;
 use zepto_client::{Client, ClientError, ClientOptions, ClusterSecret};
 use zepto_console::feed::SpareProducer;
 use zepto_core::lock::Lock;
+use zepto_rpc::Stranger;
 use zepto_rpc::secure::Key;
 
 use super::limits::{Slots, TURN_WITHIN};
@@ -25,21 +27,26 @@ const KEPT_FOR: Duration = Duration::from_mins(10);
 const LOGINS_MAX: u16 = 16;
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
 
-/// The key of a request, if it has one.
-pub(super) struct Login(Option<Vec<u8>>);
+/// Who sends a request.
+pub(super) struct Login {
+    key: Option<Vec<u8>>,
+    /// Why its user of this machine is not served without a key.
+    stranger: Option<Stranger>,
+}
 
 /// The whole hash of a key. Its id would not do, because logs show that.
 type Hash = Option<[u8; 32]>;
 
 impl Login {
-    pub(super) fn of(request: &HeaderMap) -> Result<Self, Problem> {
+    pub(super) fn of(request: &Parts) -> Result<Self, Problem> {
         let key =
             |header| zepto_node::key_in(header).ok_or_else(|| refused("the login is unknown"));
-        request.get(AUTHORIZATION).map(key).transpose().map(Self)
+        let key = request.headers.get(AUTHORIZATION).map(key).transpose()?;
+        Ok(Self { key, stranger: request.extensions.get().cloned().flatten() })
     }
 
     fn hash(&self) -> Hash {
-        self.0.as_deref().map(|text| *Key::new(text).hash())
+        self.key.as_deref().map(|text| *Key::new(text).hash())
     }
 }
 
@@ -90,6 +97,15 @@ impl Sessions {
 
     /// The session that has the rights of a login.
     pub(super) async fn open(&self, login: &Login) -> Result<Session, Problem> {
+        // First the cluster says whether it needs a key.
+        let session = self.of_key(login).await?;
+        match login.stranger.as_ref().filter(|_| !session.has_key) {
+            Some(stranger) => Err(Problem::new(StatusCode::FORBIDDEN, stranger.to_string())),
+            None => Ok(session),
+        }
+    }
+
+    async fn of_key(&self, login: &Login) -> Result<Session, Problem> {
         let hash = login.hash();
         if hash.is_none() && self.needs_key {
             return Err(refused("beyond loopback, the gateway answers only callers with a key"));
@@ -97,7 +113,8 @@ impl Sessions {
         if let Some(session) = self.known(hash) {
             return Ok(session);
         }
-        let secret = login.0.as_deref().map(ClusterSecret::of_key).transpose().map_err(refused)?;
+        let secret =
+            login.key.as_deref().map(ClusterSecret::of_key).transpose().map_err(refused)?;
         let _turn = self.logins.take(TURN_WITHIN).await?;
         if let Some(session) = self.known(hash) {
             return Ok(session);
@@ -106,6 +123,10 @@ impl Sessions {
         let options = ClientOptions { name, secret, ..ClientOptions::new(&self.seeds) };
         let client =
             Client::connect(options, CONNECT_WITHIN).await.map_err(|error| match error {
+                ClientError::Denied(why) if why.contains("--allow-user") => Problem::new(
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    format!("the node refuses the gateway: {why}"),
+                ),
                 // The node's own words are about the files of a command.
                 ClientError::Denied(_) if hash.is_none() => refused("the cluster needs a login"),
                 ClientError::Denied(_) => Problem::new(
@@ -135,7 +156,9 @@ impl Sessions {
 
     /// Lets the next request log in again. Requests that run keep their client.
     pub(super) fn forget(&self, login: &Login) {
-        self.open.locked().remove(&login.hash());
+        if login.key.is_some() || login.stranger.is_none() {
+            self.open.locked().remove(&login.hash());
+        }
     }
 
     pub(super) fn forget_idle(&self) {

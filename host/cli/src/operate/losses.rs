@@ -7,6 +7,7 @@ use zepto_cluster::recovery::losses::Loss;
 use zepto_console::argument::TableArgs;
 use zepto_console::failure::Failure;
 use zepto_console::format::{count, counted};
+use zepto_core::text;
 
 use super::time;
 use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
@@ -48,24 +49,34 @@ pub async fn losses(LossesArgs { clear, table, cluster }: LossesArgs) -> Result<
     let report = cluster.explain(WHAT, client.recovery().await)?;
     let mut objects = Vec::new();
     let mut lines = Vec::new();
-    for Loss { is_shortened, nodes, partitions, at_ms, ticks, .. } in &report.losses {
-        let symbols = client.symbols_in(table, (partitions, report.bits)).await;
+    for loss @ Loss { is_shortened, nodes, partitions, at_ms, ticks, extent, .. } in &report.losses
+    {
+        let symbols = client.symbols_in(table, (partitions, report.bits), loss.symbols()).await;
         let symbols = cluster.explain(WHAT, symbols)?;
         // A count of 0 is not shown, because it may be from before the first tick.
         let ticks = ticks.filter(|ticks| *ticks > 0);
         let had =
             ticks.map_or_else(String::new, |it| format!(" ({} at the last count)", count(it)));
-        let (kind, what) = if *is_shortened {
+        let (kind, what) = if let Some(snapshot) = &extent.snapshot {
+            ("restored", format!("got the ticks of snapshot {snapshot}, which may lack some"))
+        } else if *is_shortened {
             ("shortened", format!("went on from the journal of {nodes}, and may lack ticks"))
         } else {
             ("emptied", format!("lost their ticks{had}, which only {nodes} had"))
         };
         let at = time(Some(*at_ms));
         let number = counted(partitions.len() as u64, "partition");
-        lines.push(format!("{at}: {number} {what}; {}", in_words(&symbols, table)));
+        let times = loss.times();
+        let extent = if times.is_empty() {
+            "no tick was unsynced".to_owned()
+        } else {
+            format!("event times {}, {}", text::times(times.clone()), in_words(&symbols, table))
+        };
+        lines.push(format!("{at}: {number} {what}; {extent}"));
         objects.push(json!({
             "at_ms": at_ms, "kind": kind, "node": nodes, "partitions": partitions.len(),
             "ticks": ticks, "symbols": symbols,
+            "from_ns": times.start.min(times.end), "to_ns": times.end,
         }));
     }
     let clears = clear && (!lines.is_empty() || report.restored > 0);
@@ -76,7 +87,8 @@ pub async fn losses(LossesArgs { clear, table, cluster }: LossesArgs) -> Result<
         true => "no loss is on record",
         false if clears => "the record is cleared",
         false => {
-            "once the ticks are back or given up, `zepto-host losses --clear` ends the warnings"
+            "reads of these ticks fail without --allow-gaps; once they are back or given up, run \
+             `zepto-host losses --clear`"
         }
     }));
     lines.extend(report.disks.iter().filter_map(Problem::of_aside).map(|problem| problem.text));

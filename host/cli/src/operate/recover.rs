@@ -127,7 +127,8 @@ async fn print_forecast(client: &Client, table: u16) -> Result<(), ClientError> 
     let kept = format!("would go on with up to {} from journals", counted(forecast.ticks, "tick"));
     let both = [(&forecast.shortened, &*kept), (&forecast.emptied, "would begin empty")];
     for (partitions, what) in both.into_iter().filter(|(partitions, _)| !partitions.is_empty()) {
-        let symbols = in_words(&client.symbols_in(table, (partitions, bits)).await?, table);
+        let symbols =
+            in_words(&client.symbols_in(table, (partitions, bits), u32::MAX).await?, table);
         remark!("zepto-host: {} {what}; {symbols}", counted(partitions.len() as u64, "partition"));
     }
     Ok(())

@@ -9,9 +9,9 @@ use zepto_console::table::{Table, or_dash};
 use zepto_store::query::TimeRange;
 
 use super::market::{level_json, note_venue, warn_of};
+use super::records;
 use super::show::{MissingNodes, Pages, price, size};
 use super::subject::Subject;
-use super::{LIMIT_DEFAULT, records};
 
 const LEVELS_DEFAULT: u32 = 10;
 
@@ -21,7 +21,7 @@ pub(super) async fn show(subject: &Subject<'_>) -> Result<(), Failure> {
     let options = DepthOptions {
         book: args.market.kind(),
         levels: Some(args.market.depth.unwrap_or(LEVELS_DEFAULT) as usize),
-        limit: args.limit.or(Some(LIMIT_DEFAULT)),
+        limit: args.limit,
     };
     let failed = |error| subject.failure(&error);
     let depths = client.depths(series.clone(), from_ns..to_ns, args.calendar()?, options).await;
@@ -33,7 +33,7 @@ pub(super) async fn show(subject: &Subject<'_>) -> Result<(), Failure> {
         is_empty &= rows.is_empty();
         show.page(&rows, row_json, records::depth, table)?;
     }
-    warn_of(subject, depths.flaws())?;
+    warn_of(subject, depths.flaws());
     if is_empty {
         note_venue(subject);
     }

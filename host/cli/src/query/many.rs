@@ -1,8 +1,8 @@
 //! Queries about lists and prefixes of symbols: the answer of each in turn, all from one cut.
 
-use zepto_client::Client;
-use zepto_client::query::Series;
+use zepto_client::query::{KindSet, Series};
 use zepto_client::scan::{Selection, Symbols};
+use zepto_client::{Client, ClientError};
 use zepto_console::failure::Failure;
 use zepto_console::remark;
 
@@ -72,7 +72,19 @@ pub(super) async fn show(
     out: Option<&Out>,
 ) -> Result<(), Failure> {
     let selection = Selection { table, times: args.times()?, ..Selection::of(symbols.clone()) };
-    let many = client.many_symbols(selection).await.map_err(|error| args.failure(&error))?;
+    let many = match client.many_symbols(selection.clone()).await {
+        // The list looks at all times, but a loss before the last ticks does no harm.
+        Err(ClientError::Gap(_))
+            if args.query == QueryName::Last && args.market.count.is_none() =>
+        {
+            let kinds = args.kinds.unwrap_or(KindSet::TRADES);
+            let last = client.last_ticks(Selection { kinds, ..selection.clone() }).await;
+            last.map_err(|error| args.failure(&error))?;
+            client.allowing_gaps().many_symbols(selection).await
+        }
+        many => many,
+    };
+    let many = many.map_err(|error| args.failure(&error))?;
     if many.series().is_empty() {
         remark!(
             "zepto-host: none of these symbols has a tick in this table and these times; \

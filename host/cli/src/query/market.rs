@@ -7,7 +7,7 @@ use zepto_client::market::{
 };
 use zepto_client::query::{KindSet, TradeRule};
 use zepto_console::argument::show_time_in;
-use zepto_console::failure::{Cause, Failure};
+use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::remark;
 use zepto_console::table::{Table, or_dash};
@@ -15,8 +15,10 @@ use zepto_store::query::TimeRange;
 
 use super::show::{MissingNodes, Pages, number, price, size};
 use super::subject::Subject;
-use super::{LIMIT_DEFAULT, QueryArgs, QueryName, records};
+use super::{QueryArgs, QueryName, records};
 
+/// Ticks that are printed at once.
+const PAGE_TICKS: usize = 1000;
 const RULES: &str = "--extended-hours or --all-trades counts more trades";
 
 /// The flags of these queries, and of bars that need more than an owner gives.
@@ -163,15 +165,11 @@ pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
     refusals.into_iter().find(|(applies, _)| *applies).map_or(Ok(()), |(_, text)| Err(text))
 }
 
-/// Warns of the flaws of a book. One that lacks changes may be an error.
-pub(super) fn warn_of(subject: &Subject<'_>, flaws: Flaws) -> Result<(), Failure> {
-    let warnings = flaws.warnings(|time_ns| show_time_in(time_ns, &subject.args.zone()));
-    let warnings = Vec::from_iter(warnings.into_iter().map(|text| subject.about(&text)));
-    if !flaws.has_beginning() && subject.out.is_some_and(|out| out.needs_whole_books) {
-        return Err(Failure::Because(Cause::Gap, warnings.join("; ")));
+/// Warns of the flaws of a book: that it is crossed, and those that the user has allowed.
+pub(super) fn warn_of(subject: &Subject<'_>, flaws: Flaws) {
+    for text in flaws.warnings(|time_ns| show_time_in(time_ns, &subject.args.zone())) {
+        remark!("zepto-host: warning: {}", subject.about(&text));
     }
-    warnings.iter().for_each(|text| remark!("zepto-host: warning: {text}"));
-    Ok(())
 }
 
 /// Says why an answer is empty, if that may be because of `--venue`. Returns whether it has.
@@ -216,17 +214,6 @@ pub(super) async fn note_unpriced(subject: &Subject<'_>) -> Result<(), Failure> 
     Ok(())
 }
 
-/// Says that some volume is in no bar.
-pub(super) fn note_missing_bars(subject: &Subject<'_>, intervals: u64) {
-    if intervals > 0 {
-        subject.note(&format!(
-            "no bar for {} in which sale conditions let no trade set a price; --fill shows the \
-             volume, and {RULES}",
-            format::counted(intervals, "interval")
-        ));
-    }
-}
-
 pub(super) async fn last(subject: &Subject<'_>, count: u32) -> Result<(), Failure> {
     let Subject { args, client, ref series, .. } = *subject;
     let TimeRange { from_ns, to_ns } = args.times()?;
@@ -236,7 +223,7 @@ pub(super) async fn last(subject: &Subject<'_>, count: u32) -> Result<(), Failur
         note_unpriced(subject).await?;
     }
     let mut show = Pages::of_ticks(subject);
-    ticks.chunks(LIMIT_DEFAULT as usize).try_for_each(|page| show.ticks(page))?;
+    ticks.chunks(PAGE_TICKS).try_for_each(|page| show.ticks(page))?;
     show.end("count", ticks.len().into(), None, &MissingNodes::default())
 }
 
@@ -244,8 +231,7 @@ pub(super) async fn quotes(subject: &Subject<'_>) -> Result<(), Failure> {
     let Subject { args, client, ref series, .. } = *subject;
     let TimeRange { from_ns, to_ns } = args.times()?;
     let every = args.interval.map(|_| args.calendar()).transpose()?;
-    let limit = args.limit.or(Some(LIMIT_DEFAULT));
-    let options = QuoteOptions { book: args.market.kind(), every, limit };
+    let options = QuoteOptions { book: args.market.kind(), every, limit: args.limit };
     let failed = |error| subject.failure(&error);
     let mut quotes =
         client.quotes(series.clone(), from_ns..to_ns, options).await.map_err(failed)?;
@@ -256,7 +242,7 @@ pub(super) async fn quotes(subject: &Subject<'_>) -> Result<(), Failure> {
         show.quotes(&page)?;
     }
     let has_more = quotes.next_ns().is_some();
-    warn_of(subject, quotes.flaws())?;
+    warn_of(subject, quotes.flaws());
     if is_empty {
         note_venue(subject);
     }
@@ -269,7 +255,7 @@ pub(super) async fn book(subject: &Subject<'_>) -> Result<(), Failure> {
     let Subject { args, client, ref series, .. } = *subject;
     let book = client.book(series.clone(), ..args.times()?.to_ns, args.market.kind()).await;
     let book = book.map_err(|error| subject.failure(&error))?;
-    warn_of(subject, book.flaws())?;
+    warn_of(subject, book.flaws());
     let is_empty = book.bids().chain(book.asks()).next().is_none();
     if is_empty && (book.changed_ns().is_some() || !note_venue(subject)) {
         remark!("zepto-host: the book is empty; if it should not be, check --to and --book");

@@ -2,10 +2,9 @@
 //!
 //! The answer is exact, or an error that names the owner that failed. With `--partial`, an answer
 //! may lack the results of some owners; the JSON and standard error name them. A range is read and
-//! printed page by page, so `--limit` bounds its length, not memory.
+//! printed page by page, so its length does not matter for memory.
 
 mod depth;
-mod last;
 mod many;
 pub(crate) mod market;
 pub(crate) mod out;
@@ -21,7 +20,7 @@ use core::time::Duration;
 
 use clap::{Args, ValueEnum};
 use jiff::tz::TimeZone;
-use zepto_client::query::{BarLength, Calendar, CalendarError, KindSet, Period, Session};
+use zepto_client::query::{Bar, BarLength, Calendar, CalendarError, KindSet, Period, Session};
 use zepto_client::{Client, ClientError};
 use zepto_console::remark;
 use zepto_store::query::TimeRange;
@@ -92,11 +91,12 @@ pub struct QueryArgs {
     /// Begin intervals this much later than at the full interval, midnight or Monday: 9h30m
     #[arg(long, value_name = "LENGTH", value_parser = parse_offset)]
     pub offset: Option<u64>,
-    /// Only these hours of each day count for intervals, in --timezone: 09:30-16:00
+    /// Only these hours of each day count for intervals, in --timezone: 09:30-16:00, or
+    /// 09:30-11:30,13:00-15:00. Bars of trades also have the closing auction
     #[arg(long, value_name = "HOURS")]
     pub session: Option<Session>,
     /// Maximum number of bars (ohlcv), books (depth), quotes, trades, rows, or ticks (range) of
-    /// each symbol [default: 1000]
+    /// each symbol [default: all]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
     /// Only the last of the rows of each symbol
@@ -115,7 +115,7 @@ pub struct QueryArgs {
     #[arg(long, conflicts_with = "json")]
     pub csv: bool,
     /// Accept an answer that lacks the nodes that failed; it names them
-    #[arg(long, conflicts_with = "fail_on_loss")]
+    #[arg(long)]
     pub partial: bool,
     /// How long to wait for an answer
     #[arg(long, value_name = "LENGTH", default_value = "30s", value_parser = parse_wait)]
@@ -155,7 +155,6 @@ pub enum QueryName {
     Rows,
 }
 
-const LIMIT_DEFAULT: u64 = 1000;
 const INTERVAL_DEFAULT: Period = Period::Length(BarLength::Interval(60_000_000_000));
 
 impl QueryArgs {
@@ -213,7 +212,7 @@ pub(crate) async fn answer(
     client: &Client,
     to: Option<Destination>,
 ) -> Result<(), Failure> {
-    let client = client.within(args.timeout).at_venue(args.market.venue);
+    let client = args.gaps.client(client).within(args.timeout).at_venue(args.market.venue);
     let client = client.with_trades(args.market.trades());
     let client = &if args.partial { client.partial() } else { client };
     let wants_rows = args.query == QueryName::Rows;
@@ -226,9 +225,10 @@ pub(crate) async fn answer(
     let out = records.as_ref();
     if let Asked::One(series) = &asked
         && args.is_for_one_tick()
+        && !args.gaps.allow_gaps
     {
         let series = series.clone();
-        last::checked(&Subject { args, client, out, series, among: None }).await?;
+        last(&Subject { args, client, out, series, among: None }).await?;
         return records.map_or(Ok(()), Out::finish);
     }
     // Boxed, or a request for the last tick would copy the state of all other queries.
@@ -331,7 +331,7 @@ async fn one_symbol(subject: &Subject<'_>) -> Result<(), Failure> {
     let series = subject.series.clone();
     let TimeRange { from_ns, to_ns } = args.times()?;
     let range = from_ns..to_ns;
-    let limit = args.limit.unwrap_or(LIMIT_DEFAULT);
+    let limit = args.limit.unwrap_or(u64::MAX);
     match args.query {
         QueryName::Summary => {
             let (summary, missing) = subject.result(client.summary(series, range).await)?;
@@ -348,7 +348,7 @@ async fn one_symbol(subject: &Subject<'_>) -> Result<(), Failure> {
         }
         QueryName::Last => match args.market.count {
             Some(count) => market::last(subject, count).await,
-            None => last::show(subject, client.last(series, range).await).await,
+            None => last(subject).await,
         },
         QueryName::Book => market::book(subject).await,
         QueryName::Depth => depth::show(subject).await,
@@ -360,6 +360,17 @@ async fn one_symbol(subject: &Subject<'_>) -> Result<(), Failure> {
     }
 }
 
+/// Prints the last tick.
+async fn last(subject: &Subject<'_>) -> Result<(), Failure> {
+    let TimeRange { from_ns, to_ns } = subject.args.times()?;
+    let last = subject.client.last(subject.series.clone(), from_ns..to_ns).await;
+    let (last, missing) = subject.result(last)?;
+    if last == Some(None) {
+        market::note_unpriced(subject).await?;
+    }
+    show::last(subject, last.flatten(), &missing)
+}
+
 /// Prints up to `limit` bars, page by page.
 async fn bars(subject: &Subject<'_>, range: Range<u64>, limit: u64) -> Result<(), Failure> {
     let Subject { args, client, ref series, .. } = *subject;
@@ -369,18 +380,19 @@ async fn bars(subject: &Subject<'_>, range: Range<u64>, limit: u64) -> Result<()
     let mut show = Pages::of_bars(subject, length);
     let bars = client.bars_with(series.clone(), range, calendar, args.market.bars(limit));
     let mut bars = bars.await.map_err(|error| subject.failure(&error))?;
-    let mut has_ticks = false;
+    let mut has_prices = false;
     let missing = loop {
         let page = match subject.result(bars.next_page().await)? {
             (Some(Some(page)), _) => page,
             (_, missing) => break missing,
         };
-        has_ticks |= page.iter().any(|bar| bar.aggregate.count > 0);
+        has_prices |= page
+            .iter()
+            .any(|Bar { aggregate, .. }| aggregate.count > 0 && aggregate.high.is_some());
         show.bars(&page)?;
     };
-    market::warn_of(subject, bars.flaws())?;
-    market::note_missing_bars(subject, bars.unpriced());
-    if !has_ticks && missing.0.is_empty() && bars.unpriced() == 0 {
+    market::warn_of(subject, bars.flaws());
+    if !has_prices && missing.0.is_empty() {
         match args.market.price {
             None => market::note_unpriced(subject).await?,
             Some(_) => drop(market::note_venue(subject)),

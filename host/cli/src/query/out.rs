@@ -11,28 +11,25 @@ use zepto_export::{Content, Encoder, ExportError, Format, Text};
 pub(crate) struct Destination {
     pub file: Box<dyn Write + Send>,
     pub format: Format,
-    /// Whether a book that lacks changes is an error, and not only a warning.
-    pub needs_whole_books: bool,
 }
 
 impl Destination {
     /// That of `--csv`.
     pub(super) fn standard() -> Self {
         let format = Format::Text(Text::Csv);
-        Self { file: Box::new(io::stdout()), format, needs_whole_books: false }
+        Self { file: Box::new(io::stdout()), format }
     }
 }
 
 /// The records of one answer.
 pub(crate) struct Out {
     encoder: Mutex<Encoder>,
-    pub(super) needs_whole_books: bool,
 }
 
 impl Out {
     pub(crate) fn new(to: Destination, content: Content) -> Self {
         let encoder = Encoder::new(to.file, to.format, content).into();
-        Self { encoder, needs_whole_books: to.needs_whole_books }
+        Self { encoder }
     }
 
     /// Writes a page.

@@ -86,7 +86,7 @@ pub(super) fn bar(symbol: &str, Bar { start_ns, aggregate: bar }: &Bar) -> Vec<C
     let [open, close] = [bar.first, bar.last].map(|edge| edge.map(|edge| edge.price));
     let mut cells = vec![Cell::text(symbol), Cell::Time(*start_ns)];
     cells.extend([open, bar.high, bar.low, close].map(price));
-    cells.extend([Cell::size(bar.size), price(bar.vwap()), Cell::Count(bar.count)]);
+    cells.extend([bar.volume().map(Cell::size).into(), price(bar.vwap()), Cell::Count(bar.count)]);
     cells
 }
 

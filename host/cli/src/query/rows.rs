@@ -13,7 +13,7 @@ use zepto_feed::csv::exported::field;
 
 use super::many::Asked;
 use super::out::Out;
-use super::{LIMIT_DEFAULT, QueryArgs, QueryName, usage};
+use super::{QueryArgs, QueryName, usage};
 use crate::printer::Style;
 use crate::selection::ChosenTable;
 
@@ -102,7 +102,7 @@ pub(super) async fn show(
         let one = Selection { symbols: series.symbol.as_str().into(), ..selection }.of_rows();
         let scan = many.client().scan(one).await.map_err(failed)?;
         let mut scan = RowScan::new(scan, table.clone());
-        let mut left = usize::try_from(args.limit.unwrap_or(LIMIT_DEFAULT)).unwrap_or(usize::MAX);
+        let mut left = usize::try_from(args.limit.unwrap_or(u64::MAX)).unwrap_or(usize::MAX);
         while let Some(mut rows) = scan.next_block().await.map_err(failed)? {
             let has_more = rows.len() > left;
             rows.truncate(left);

@@ -255,7 +255,7 @@ fn bar_json(Bar { start_ns, aggregate }: &Bar) -> Value {
         "high_1e9": aggregate.high,
         "low_1e9": aggregate.low,
         "close_1e9": aggregate.last.map(|edge| edge.price),
-        "size_1e9": number(aggregate.size),
+        "size_1e9": aggregate.volume().map(number),
         "vwap_1e9_rounded_down": aggregate.vwap(),
         "ticks": aggregate.count,
     })
@@ -268,7 +268,7 @@ fn bar_table<'a>(bars: &'a [Bar], zone: &TimeZone) -> Table<&'a Bar> {
         .right("HIGH", |bar| price(bar.aggregate.high))
         .right("LOW", |bar| price(bar.aggregate.low))
         .right("CLOSE", |bar| price(bar.aggregate.last.map(|edge| edge.price)))
-        .right("VOLUME", |bar| size(bar.aggregate.size))
+        .right("VOLUME", |bar| or_dash(bar.aggregate.volume().map(size)))
         .right("VWAP", |bar| price(bar.aggregate.vwap()))
         .right("TICKS", |bar| bar.aggregate.count)
 }

@@ -49,6 +49,9 @@ impl Subject<'_> {
     /// The error, with the flag that helps.
     pub(super) fn failure(&self, error: &MarketError) -> Failure {
         let hint = match error {
+            MarketError::Client(ClientError::Gap(why)) => {
+                return self.args.failure(&ClientError::Gap(self.about(why)));
+            }
             MarketError::Client(error) => return self.args.failure(error),
             MarketError::Book(BookError::TopOrLevels) => "; add --book top or --book levels",
             MarketError::Book(BookError::Mixed) => {

@@ -18,7 +18,7 @@ use zepto_store::query::{TimeRange, price_of};
 use super::records::{self, Heading};
 use super::show::{MissingNodes, Pages, price, quote_json, size};
 use super::subject::Subject;
-use super::{LIMIT_DEFAULT, QueryArgs, QueryName, market};
+use super::{QueryArgs, QueryName, market};
 
 /// The flags that give trades their quotes and conditions.
 #[derive(Args, Clone, Debug)]
@@ -118,7 +118,7 @@ pub(super) async fn show(subject: &Subject<'_>) -> Result<(), Failure> {
     let TimeRange { from_ns, to_ns } = args.times()?;
     let quotes = join_options(args);
     let endings = quotes.as_ref().map(JoinOptions::endings).unwrap_or_default();
-    let options = TradeOptions { quotes, limit: args.limit.or(Some(LIMIT_DEFAULT)) };
+    let options = TradeOptions { quotes, limit: args.limit };
     let failed = |error| subject.failure(&error);
     let mut trades =
         client.trades(series.clone(), from_ns..to_ns, options).await.map_err(failed)?;
@@ -135,7 +135,7 @@ pub(super) async fn show(subject: &Subject<'_>) -> Result<(), Failure> {
         let object = |row: &Row| object(row, &endings);
         show.page(&rows, object, record, |rows, zone| table(rows, &endings, zone))?;
     }
-    market::warn_of(subject, trades.flaws())?;
+    market::warn_of(subject, trades.flaws());
     if is_empty {
         market::note_venue(subject);
     }

@@ -121,6 +121,7 @@ fn plan(args: &RunArgs, Source { selection, fields }: Source) -> Result<Plan, Fa
         wait,
         from_ns: rebuild_ns.or(args.selection.times.from.map(|_| selection.times.from_ns)),
         is_rebuild: rebuild_ns.is_some(),
+        replaces_all: args.live.replace_all,
         log_bytes: max_log.0,
     })
 }

@@ -134,6 +134,9 @@ struct LiveArgs {
     /// a changed module or configuration
     #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with = "from")]
     rebuild_from: Option<WrittenTime>,
+    /// Let the rebuild delete also the rows of its symbols that the folder does not know as its own
+    #[arg(long, requires = "rebuild_from")]
+    replace_all: bool,
     /// Save the state when the log has this size, or that of the state if it is larger
     #[arg(long, value_name = "SIZE", default_value = "16MiB")]
     max_log: Size,
@@ -177,6 +180,7 @@ pub async fn run(TransformArgs { command }: TransformArgs) -> Result<(), Failure
     source.selection.times = times;
     let Selection { table, symbols, .. } = &source.selection;
     let series = Series::only(*table, core::slice::from_ref(symbols));
+    let client = args.gaps.client(&client);
     let reads_past = args.selection.times.from.or(args.live.rebuild_from).is_some();
     if args.replay {
         let work = replay::run(&args, &client, &transform, source);

@@ -42,7 +42,7 @@ pub(super) async fn watch(
     while output.left > 0 {
         let (event, index) = next_of_any(&mut subscribers).await;
         match &event {
-            Event::Gap(gap) if args.gaps.fail_on_loss => return Err(Failure::failed(&doing, gap)),
+            // The books are read again, and their states say what they lack.
             Event::Gap(gap) => remark!("zepto-host: warning: {gap}"),
             Event::Denied(why) => {
                 return args.cluster.explain("watch", Err(ClientError::Denied(why.clone())));

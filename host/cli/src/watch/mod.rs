@@ -155,6 +155,7 @@ async fn watch(
     file: Option<&PositionFile>,
     stop: &Notify,
 ) -> Result<(), Failure> {
+    let client = &args.gaps.client(client);
     let watched = Watched::find(args, client).await?;
     let series = watched.series();
     let doing = args.cluster.doing("watch");
@@ -259,11 +260,9 @@ pub(crate) async fn show(
             Event::CaughtUp if behind > 1 => behind -= 1,
             Event::CaughtUp => remark!("zepto-host: all stored ticks are shown; new ones follow"),
             // No position is saved behind the gap, so the next run meets it again.
-            Event::Gap(gap) if args.gaps.fail_on_loss => {
-                return Err(Failure::failed(
-                    &args.cluster.doing(args.command),
-                    gap.describe(&printer.names),
-                ));
+            Event::Gap(gap) if !args.gaps.allow_gaps => {
+                let gap = ClientError::Gap(gap.describe(&printer.names));
+                return args.cluster.explain(args.command, Err(gap));
             }
             Event::Denied(why) => {
                 save(&subscribers)?;

@@ -273,7 +273,7 @@ fn aggregates<'a>(all: impl Iterator<Item = &'a Aggregate> + Clone) -> [ArrayRef
         of(|one| one.high),
         of(|one| one.low),
         of(|one| one.last.map(|edge| edge.price)),
-        volumes(all.clone().map(|one| Some(one.size))),
+        volumes(all.clone().map(Aggregate::volume)),
         of(Aggregate::vwap),
         counts(all.clone().map(|one| one.count)),
     ]

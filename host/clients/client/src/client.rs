@@ -9,7 +9,7 @@ use crate::producer::Producer;
 use crate::producer::connect::Connector;
 use crate::producer::tick_producer::{ProducerOptions, TickProducer};
 use crate::producer::unsynced::Unsynced;
-use crate::query::{DirectConnections, GapNotes};
+use crate::query::DirectConnections;
 use crate::real::{Real, random};
 use crate::scan::AtCut;
 use crate::subscriber::liveness::Liveness;
@@ -79,8 +79,8 @@ pub struct Client {
     pub(crate) counting: Counting,
     /// Set by [`Client::many_symbols`], and for the reads of a book.
     pub(crate) at_cut: Option<Arc<AtCut>>,
-    /// Set by [`Client::noting_gaps`].
-    pub(crate) gap_notes: Option<Arc<GapNotes>>,
+    /// Set by [`Client::allowing_gaps`].
+    pub(crate) allows_gaps: bool,
     /// Whether a request that may be repeated also waits for nodes that start.
     pub(crate) is_patient: bool,
     /// Set if producers and subscribers use UCX.
@@ -102,7 +102,7 @@ pub(crate) struct Inner {
     pub symbols: AtomicU32,
     pub ids: SymbolIds,
     /// The definitions of tables in the last answer.
-    pub tables: Mutex<crate::tables::Known>,
+    pub tables: Mutex<crate::tables::Tables>,
     pub direct: DirectConnections,
     /// Whether a node of another cluster has answered.
     pub has_met_other_cluster: AtomicBool,
@@ -183,7 +183,7 @@ impl Client {
             is_unconfirmed: false,
             counting: Counting::default(),
             at_cut: None,
-            gap_notes: None,
+            allows_gaps: false,
             is_patient: false,
             ucx: None,
         }
@@ -214,6 +214,14 @@ impl Client {
     #[must_use]
     pub fn partial(&self) -> Self {
         Self { is_partial: true, ..self.clone() }
+    }
+
+    /// The same client, whose reads give what there is instead of [`ClientError::Gap`]: if they
+    /// touch a loss, while ticks return from snapshots, and if a book has a
+    /// [flaw](crate::market::Flaws).
+    #[must_use]
+    pub fn allowing_gaps(&self) -> Self {
+        Self { allows_gaps: true, ..self.clone() }
     }
 
     /// The same client, whose queries for the [last tick](Client::last) of one symbol do not wait

@@ -16,20 +16,8 @@ use crate::admin::Operation;
 use crate::connection::ask::{answer, impossible};
 use crate::message::{Request, Response};
 use crate::{Client, ClientError};
-use core::time::Duration;
-use tokio::time::Instant;
 use zepto_core::limits::TABLES_MAX;
 use zepto_core::lock::Lock;
-
-/// How long an answer about tables serves queries that would otherwise be one round trip.
-const RECENT: Duration = Duration::from_secs(1);
-
-/// The last answer about tables.
-#[derive(Debug, Default)]
-pub(crate) struct Known {
-    tables: Tables,
-    at: Option<Instant>,
-}
 
 /// The error of a client for a name that gives no table.
 #[doc(hidden)]
@@ -46,7 +34,7 @@ impl Client {
         self.ask_for_tables(true).await
     }
 
-    /// As [`Self::tables`], but without a leader, so the newest may be missing.
+    /// As [`Self::tables`], but it also answers without a leader.
     #[doc(hidden)]
     pub async fn tables_at_node(&self) -> Result<Tables, ClientError> {
         self.ask_for_tables(false).await
@@ -58,7 +46,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::Refused`] if no table has the name, or the identity may not use it.
     pub async fn table_number(&self, table: &TableRef) -> Result<u16, ClientError> {
-        let cached = self.inner.tables.locked().tables.number_of(table).ok();
+        let cached = self.inner.tables.locked().number_of(table).ok();
         let is_number = matches!(table, TableRef::Number(_));
         if let Some(number) = cached.filter(|_| is_number || self.knows_its_cluster()) {
             return Ok(number);
@@ -79,27 +67,17 @@ impl Client {
             return Ok(None);
         }
         let fields = |all: &Tables| all.numbered(number).map_or(0, |table| table.fields.len());
-        let known = fields(&self.inner.tables.locked().tables);
+        let cached = self.inner.tables.locked().numbered(number).map(|table| table.fields.len());
+        // A named table of plain ticks never gets fields.
+        if cached == Some(0) && self.knows_its_cluster() {
+            return Ok(None);
+        }
+        let known = cached.unwrap_or(0);
         let mut all = self.tables_at_node().await?;
         if fields(&all) < known {
             all = self.tables().await?;
         }
         Ok(all.numbered(number).filter(|table| table.has_fields()).cloned())
-    }
-
-    /// As [`Self::table_with_fields`], but it may not know what was defined in the last second.
-    #[doc(hidden)]
-    pub async fn recent_table_with_fields(
-        &self,
-        number: u16,
-    ) -> Result<Option<Table>, ClientError> {
-        {
-            let Known { tables, at } = &*self.inner.tables.locked();
-            if at.is_some_and(|at| at.elapsed() < RECENT) {
-                return Ok(tables.numbered(number).filter(|table| table.has_fields()).cloned());
-            }
-        }
-        self.table_with_fields(number).await
     }
 
     /// The definition of a table that must have fields.
@@ -194,9 +172,8 @@ impl Client {
     #[doc(hidden)]
     pub async fn define_table(&self, table: &Table) -> Result<(), ClientError> {
         let defined = self.operate(Operation::DefineTable(table.clone()), self.timeout).await;
-        let Known { tables, at } = &mut *self.inner.tables.locked();
-        *at = None;
         defined?;
+        let tables = &mut *self.inner.tables.locked();
         // What contradicts it is from another cluster.
         if tables.define(table).is_err() {
             *tables = Tables::default();
@@ -206,7 +183,7 @@ impl Client {
 
     /// The numbers of the tables that have ticks.
     async fn used_tables(&self) -> Result<Vec<u16>, ClientError> {
-        let all = Self { is_partial: false, ..self.clone() }.totals().await?.tables;
+        let all = Self { is_partial: false, ..self.allowing_gaps() }.totals().await?.tables;
         Ok(all.into_iter().filter(|(_, count)| count.ticks > 0).map(|(number, _)| number).collect())
     }
 
@@ -222,7 +199,7 @@ impl Client {
     async fn ask_for_tables(&self, is_current: bool) -> Result<Tables, ClientError> {
         let response = self.ask(Request::Tables { is_current }).await?;
         let all = answer!(response, Response::Tables(all) => all)?;
-        *self.inner.tables.locked() = Known { tables: all.clone(), at: Some(Instant::now()) };
+        *self.inner.tables.locked() = all.clone();
         Ok(all)
     }
 }

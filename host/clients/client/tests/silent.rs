@@ -178,7 +178,7 @@ async fn joining_seed_is_skipped() {
 async fn error_names_node_that_is_not_ready() {
     let members = [member().await, member().await, member().await, member().await];
     let client = connect(&members.each_ref().map(|(_, address)| address)).await;
-    let query = Query { ask: QueryKind::Summary, partial: false };
+    let query = Query { ask: QueryKind::Summary, partial: false, allows_gaps: false };
     let failed = client.query(query, Duration::from_secs(1)).await.expect_err("not ready");
     assert!(failed.to_string().contains("node \"b\""), "{failed}");
 }
@@ -254,7 +254,7 @@ async fn waiting_client_asks_less_and_less_often() {
     let waiting = connect(&[&b, &c]).await;
     let names = ["A".to_owned()];
     let within = Duration::from_secs(4);
-    let query = Query { ask: QueryKind::Summary, partial: false };
+    let query = Query { ask: QueryKind::Summary, partial: false, allows_gaps: false };
     let (ids, answer) = tokio::join!(refused.intern(&names, within), waiting.query(query, within));
     assert!(ids.is_err() && answer.is_err());
     let asked = refusing.asked.load(Ordering::Acquire);

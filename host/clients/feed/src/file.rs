@@ -22,6 +22,8 @@ pub struct FileFeed<F> {
     /// `None` if the rows are in memory.
     source: Option<Source>,
     failed: bool,
+    /// Whether it has given out a row.
+    has_rows: bool,
     format: F,
     /// The checksum of the rows so far, for a format without positions in bytes. `None` if the
     /// caller wants no positions.
@@ -116,7 +118,13 @@ pub enum Step {
 
 impl<F: Format> FileFeed<F> {
     pub(super) fn new(source: impl Into<Option<Source>>, format: F) -> Self {
-        Self { source: source.into(), failed: false, format, digest: Some(RowDigest::default()) }
+        Self {
+            source: source.into(),
+            failed: false,
+            has_rows: false,
+            format,
+            digest: Some(RowDigest::default()),
+        }
     }
 
     fn fill(&mut self) -> Result<(), FeedError> {
@@ -153,6 +161,14 @@ impl<F: Format> Feed for FileFeed<F> {
         let before = out.len();
         let batch = self.batch(out, max);
         self.failed = batch.is_err();
+        // The rows before such a time were at midnight, and were taken for dates.
+        if let Err(FeedError::Unclear { reason, .. }) = &batch
+            && matches!(**reason, UnclearError::NoZone)
+            && !self.has_rows
+        {
+            out.truncate(before);
+        }
+        self.has_rows |= out.len() > before;
         if let Some(digest) = &mut self.digest
             && self.format.position().is_none()
         {
@@ -191,6 +207,7 @@ impl<F: Format> Feed for FileFeed<F> {
 
     fn position(&mut self) -> Option<Position> {
         let position = self.format.position().or(self.digest.as_ref().map(RowDigest::position));
+        let position = position.filter(|_| self.has_rows || !self.failed);
         position.map(|position| position.toggled(self.reading()))
     }
 

@@ -40,7 +40,12 @@ impl fmt::Display for Flag<'_> {
             Self::With(name, value) => write!(f, "--{name} {value}"),
             Self::Columns(all) => {
                 let all: Vec<_> = all.iter().map(|(role, name)| format!("{role}={name}")).collect();
-                write!(f, "--columns {}", all.join(","))
+                match all.join(",") {
+                    all if all.contains(' ') => {
+                        write!(f, "--columns {}", zepto_core::text::shell_word(&all))
+                    }
+                    all => write!(f, "--columns {all}"),
+                }
             }
         }
     }

@@ -55,8 +55,7 @@ pub struct Options {
     pub direction: Option<Direction>,
     /// A last line without its end is left out if the file is open for writing, or grows.
     pub may_grow: bool,
-    /// Prices are multiplied by ten to this power. A negative one stands for implied decimals, and
-    /// so applies only to whole numbers.
+    /// Prices are multiplied by ten to this power.
     pub price_exponent: Option<i8>,
     /// Sizes are multiplied by ten to this power.
     pub size_exponent: i8,
@@ -70,8 +69,11 @@ pub struct Options {
     pub keeps_first_word: bool,
     /// Rows have no [extras](crate::Row::extras), for a caller that needs their whole numbers.
     pub drops_extras: bool,
-    /// Records with several levels of a book keep them all, instead of the best prices.
+    /// Records with several levels of a book keep them all, also where an earlier release has begun
+    /// the feed without them.
     pub depth: bool,
+    /// Such records give only their best prices.
+    pub best_only: bool,
     /// Earlier rules resume the feed of an earlier release.
     pub rules: Rules,
     /// A quote that repeats the one before it makes a row that is no tick, but shows its time.
@@ -107,8 +109,15 @@ impl Options {
             (self.empty_side.is_some(), Flag::Named("empty-side")),
             (self.size_exponent != 0, Flag::Named("size-scale")),
             (self.depth, Flag::On("depth")),
+            (self.best_only, Flag::On("best-only")),
         ];
         flags.into_iter().find(|(is_given, _)| *is_given).map(|(_, flag)| flag)
+    }
+
+    /// Whether records with several levels of a book keep them all.
+    #[inline]
+    pub(crate) fn keeps_levels(&self) -> bool {
+        self.depth || self.rules == Rules::Current && !self.best_only
     }
 
     /// These options with other rules.
@@ -156,6 +165,7 @@ impl Options {
             (self.vendor.is_some(), Flag::Named("format")),
             (self.round, Flag::On("round")),
             (self.depth, Flag::On("depth")),
+            (self.best_only, Flag::On("best-only")),
         ];
         let given = flags.into_iter().find(|(is_given, _)| *is_given).map(|(_, flag)| flag);
         given.or_else(|| Self { date: None, ..self.clone() }.for_columns_only())

@@ -33,7 +33,7 @@ pub trait Origin: Send + Sync {
         let mut all = furthest_of(self, options, reading, positions)?;
         // Try earlier rules only if their release could have begun this feed: it has read the file,
         // with the levels that `depth` asks for.
-        let has_levels = Rules::ALL.iter().any(|rules| rules.has_levels(reading));
+        let has_levels = options.depth && Rules::ALL.iter().any(|rules| rules.has_levels(reading));
         for rules in Rules::ALL.into_iter().filter(|rules| *rules < options.rules) {
             let earlier = options.with_rules(rules);
             if let Ok(own) = self.open(&earlier).map(|feed| feed.reading())

@@ -24,7 +24,7 @@ impl Published {
     #[inline]
     pub(crate) fn describe(self, entry: &mut Entry, books: &mut Books) {
         use Market::{Glbx, Ifeu, Ifll, Ifus, Ndex, Xcbf, Xeee, Xeur, Xoff, Xose};
-        if books.rules < Rules::Current {
+        if books.rules < Rules::BestOnly {
             if entry.sides != [None; 2] {
                 entry.book = books.index_of(self.publisher, self.instrument);
             }
@@ -56,7 +56,7 @@ impl Published {
 #[inline]
 pub(crate) fn set_order_id(row: &mut Row, id: Option<u64>, rules: Rules, notes: &mut Notes) {
     let (bits, upper_id) = match id {
-        Some(id) if id < ID_MASK || rules == Rules::Current => word::split_order_id(id),
+        Some(id) if id < ID_MASK || rules >= Rules::BestOnly => word::split_order_id(id),
         _ => {
             notes.count("order id too large to be kept");
             (ID_MASK, None)

@@ -12,14 +12,21 @@ pub enum Rules {
     /// The release `a804c21`. Rows lack [extras](zepto_market::Extras), so a symbol has one book,
     /// which follows the event times.
     OneBook,
+    /// The release `2f7e894d`. Of several levels it keeps the best prices unless asked for all, and
+    /// its levels lack the numbers of their updates.
+    BestOnly,
     /// This release.
     #[default]
     Current,
 }
 
 impl Rules {
+    /// The [reading](Self::reading) of a feed whose levels have the numbers of their updates.
+    pub(crate) const NUMBERED: u64 = 5;
+
     /// All rules, the newest first.
-    pub(crate) const ALL: [Self; 3] = [Self::Current, Self::OneBook, Self::Unmarked];
+    pub(crate) const ALL: [Self; 4] =
+        [Self::Current, Self::BestOnly, Self::OneBook, Self::Unmarked];
 
     /// As [`Feed::reading`](crate::Feed::reading). `has_levels` says whether rows come from deeper
     /// levels. The cluster keeps these numbers, so they stay the same in later versions.
@@ -27,7 +34,7 @@ impl Rules {
         match self {
             Self::Unmarked => 0,
             Self::OneBook => 1 + u64::from(has_levels),
-            Self::Current => 3 + u64::from(has_levels),
+            Self::BestOnly | Self::Current => 3 + u64::from(has_levels),
         }
     }
 

@@ -15,5 +15,6 @@ pub mod pump;
 pub mod restore;
 pub mod retention;
 pub mod route;
+pub mod seams;
 pub mod start;
 mod survey;

@@ -381,7 +381,7 @@ impl<'a> Survey<'a> {
             };
             let selection = Selection { table: selector.table, ..Selection::of(symbols) };
             client
-                .uncounted_scan(None, selection.during(selector.first_ns..))
+                .scan_what_is_left(None, selection.during(selector.first_ns..))
                 .await?
                 .summaries()
                 .await

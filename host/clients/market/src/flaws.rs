@@ -39,6 +39,13 @@ impl Flaws {
         !self.lacks_beginning && !self.has_gap
     }
 
+    /// Whether the book is that of one market, with all its changes. It may be crossed, as in an
+    /// auction.
+    #[inline]
+    pub fn is_sound(&self) -> bool {
+        self.has_beginning() && !self.mixes_sources && self.mixed_ns.is_none()
+    }
+
     /// Adds the flaws of a later book.
     #[inline]
     pub fn merge(&mut self, later: Self) {

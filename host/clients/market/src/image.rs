@@ -10,7 +10,7 @@ use std::borrow::Cow;
 
 /// A reader gets only images of its own format. Raise it with every change of their fields, and of
 /// what a tick does to a book.
-pub const IMAGE_FORMAT: u8 = 2;
+pub const IMAGE_FORMAT: u8 = 3;
 
 /// Bytes that are no image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -3,6 +3,7 @@
 use crate::change::{Action, Change, Side, effective_ns};
 use crate::flaws::History;
 use crate::levels::{Level, Levels, clear_map};
+use crate::word::Update;
 use crate::word::order_id;
 use crate::{BookError, BookKind, Extras, Quote, Venue};
 use foldhash::fast::FixedState;
@@ -55,6 +56,8 @@ pub(crate) struct VenueBook {
     may_lack_side: bool,
     /// Whether it has lost its beginning because the source has lost changes.
     has_gap: bool,
+    /// The highest number of an update since it was cleared, if its source has any.
+    last_update: Option<u64>,
     pub changed_ns: Option<u64>,
     /// The time by which it lapses. Unlike `changed_ns`, it does not count how long a tick
     /// has waited for the end of its event, because a reader may begin in between.
@@ -75,6 +78,7 @@ impl VenueBook {
             is_known: [false; 2],
             may_lack_side: wanted == Some(BookKind::Top),
             has_gap: false,
+            last_update: None,
             changed_ns: None,
             active_ns: 0,
         }
@@ -207,7 +211,17 @@ impl VenueBook {
         }
         self.changed_ns = Some(time_ns);
         self.active_ns = self.active_ns.max(effective_ns(tick));
-        if extras.follows_gap {
+        let skips_updates = match Update::of(tick.user[1]) {
+            Some(Update::Is(number)) => {
+                self.last_update = self.last_update.max(Some(number));
+                false
+            }
+            Some(Update::After(previous)) => {
+                self.last_update.take().is_some_and(|known| Update::skips(known, previous))
+            }
+            None => false,
+        };
+        if extras.follows_gap || skips_updates {
             self.lose_beginning();
             self.has_gap = true;
         }

@@ -75,6 +75,49 @@ pub const fn parts(word: u64) -> (u8, u8, u64) {
     (mark, side, word & ID_MASK)
 }
 
+/// What the lower bits of a [level](mark::LEVEL) say about its source's numbers of updates. So a
+/// reader sees whether one file continues another, in whatever order they were loaded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Update {
+    /// It belongs to the update with this number.
+    Is(u64),
+    /// It is the first level of its file, whose updates follow this number.
+    After(u64),
+}
+
+impl Update {
+    const AFTER: u64 = 1 << 47;
+
+    /// What a word says; `None` if it is not that of a level, or has no number.
+    #[inline]
+    pub fn of(word: u64) -> Option<Self> {
+        match parts(word) {
+            (mark::LEVEL, 0, bits @ Self::AFTER..) => Some(Self::After(bits - Self::AFTER)),
+            (mark::LEVEL, 0, number @ 1..) => Some(Self::Is(number)),
+            _ => None,
+        }
+    }
+
+    /// The word with this number, if it is that of a level and the number fits.
+    #[inline]
+    pub fn in_word(self, word: u64) -> u64 {
+        match self {
+            _ if word != of(mark::LEVEL, 0, 0) => word,
+            Self::Is(number @ ..Self::AFTER) => word | number,
+            Self::After(number @ ..Self::AFTER) => word | Self::AFTER | number,
+            _ => word,
+        }
+    }
+
+    /// Whether updates are missing between the `known` one and one that follows `previous`. Lower
+    /// numbers are no gap, because updates overlap their snapshot. But a source that begins with
+    /// the first number again has restarted, and has voided its book.
+    #[inline]
+    pub fn skips(known: u64, previous: u64) -> bool {
+        previous > known || previous == 0 && known > 1
+    }
+}
+
 /// The lower bits of an order. All ones stand for an id that does not fit.
 #[inline]
 pub fn order_bits(id: u64) -> u64 {

@@ -96,6 +96,11 @@ impl Placement {
                 (Some((condition, node)), None) => {
                     let has_synced = condition == Condition::Short && missing.is_none();
                     self.shorten(epoch, partition, has_synced);
+                    let told = self.recovery.unsynced.get(&node);
+                    if told.is_some_and(|told| !holders.contains(&(node, told.incarnation))) {
+                        // It is about another power cut.
+                        Arc::make_mut(&mut self.recovery).unsynced.remove(&node);
+                    }
                     count(&mut short, node);
                     node
                 }

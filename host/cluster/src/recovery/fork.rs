@@ -35,7 +35,9 @@ impl Placement {
         Arc::make_mut(&mut self.recovery).forks.push(Fork { index, symbols });
         if self.records_since().is_some() {
             let all = Partitions::all(self.assignments.len() as u32);
-            let loss = Loss::shortened(index, &[survivor], all, self);
+            let mut loss = Loss::shortened(index, &[survivor], all, self);
+            // The majority may have had symbols that get their ids here only later.
+            loss.extent.symbols = Some(u32::MAX);
             Arc::make_mut(&mut self.recovery).losses.add(loss);
         }
     }

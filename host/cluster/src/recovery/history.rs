@@ -37,6 +37,7 @@ impl Placement {
     /// of its last such loss.
     pub fn with_unseen_losses(&self) -> BTreeMap<PartitionId, u64> {
         let losses = self.recovery.losses.iter().filter(|_| self.journals.has_history);
+        let losses = losses.filter(|loss| loss.extent.snapshot.is_none());
         let unseen = losses.flat_map(|loss| {
             // Merged losses have no index.
             let is_later = |it: &Assignment| loss.index == 0 || it.base_epoch.0 < loss.index;

@@ -1,13 +1,15 @@
 //! The record of losses in a cluster with journals. A loss ends when all its ticks are known to be
-//! back, or when an operator clears it.
+//! back, or when an operator clears it. Until then, nodes refuse the reads that touch its
+//! [`Extent`].
 
 use crate::topology::auto_restores::AutoRestores;
 use crate::topology::restores::Restores;
 use crate::topology::{Event, Placement};
-use core::ops::RangeInclusive;
-use serde::{Deserialize, Serialize};
+use core::ops::{Range, RangeInclusive};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::sync::Arc;
 use zepto_abi::{Epoch, NodeId, PartitionId};
+use zepto_core::lost_times::LostTimes;
 use zepto_core::partitions::Partitions;
 
 /// Losses that the record tells apart. Older ones are merged.
@@ -28,18 +30,73 @@ pub struct Loss {
     pub at_ms: u64,
     /// The ticks that emptied partitions had at the last count.
     pub ticks: Option<u64>,
+    /// Which ticks of the partitions may be missing.
+    pub extent: Extent,
+}
+
+/// What a loss may have taken of its partitions. By default, that is all from before it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Extent {
+    /// Symbols with this id or a higher one came later. `None` until they are counted.
+    pub symbols: Option<u32>,
+    /// The event times.
+    pub times: LostTimes,
+    /// The restored snapshot that lacked the ticks, if this cluster never had them.
+    pub snapshot: Option<String>,
+}
+
+/// A loss that comes to a cluster with the ticks of a snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InheritedLoss {
+    /// The name of the snapshot.
+    pub snapshot: String,
+    /// The partitions that the affected series have in this cluster.
+    pub partitions: Partitions,
+    /// The event times.
+    pub times: Range<u64>,
 }
 
 /// The losses that have not ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Losses {
-    /// The oldest first.
+    /// The oldest first. Snapshots of the log store the extents separately.
+    #[serde(serialize_with = "without_extents", deserialize_with = "with_default_extents")]
     list: Vec<Loss>,
     /// The index up to which an operator has cleared the losses.
     pub cleared: u64,
 }
 
+fn without_extents<S: Serializer>(list: &[Loss], to: S) -> Result<S::Ok, S::Error> {
+    let fields = list
+        .iter()
+        .map(|it| (it.index, it.is_shortened, &it.nodes, &it.partitions, it.at_ms, it.ticks));
+    to.collect_seq(fields)
+}
+
+fn with_default_extents<'a, D: Deserializer<'a>>(from: D) -> Result<Vec<Loss>, D::Error> {
+    let loss = |(index, is_shortened, nodes, partitions, at_ms, ticks)| Loss {
+        index,
+        is_shortened,
+        nodes,
+        partitions,
+        at_ms,
+        ticks,
+        extent: Extent::default(),
+    };
+    Ok(Vec::deserialize(from)?.into_iter().map(loss).collect())
+}
+
 impl Loss {
+    /// The event times of the ticks that may be missing.
+    pub fn times(&self) -> Range<u64> {
+        self.extent.times.range(self.at_ms.saturating_mul(1_000_000))
+    }
+
+    /// The number of symbols that may lack ticks: those with the ids below it.
+    pub fn symbols(&self) -> u32 {
+        self.extent.symbols.unwrap_or(u32::MAX)
+    }
+
     /// The losses of an entry with these events. `placement` includes the entry.
     pub fn of(index: u64, events: &[Event], placement: &Placement) -> Vec<Self> {
         let of_kind = |is_shortened| {
@@ -53,7 +110,12 @@ impl Loss {
             let all = (0..).map(PartitionId).zip(&placement.assignments);
             let begun = all.filter(|(_, one)| one.base_epoch.0 == index).map(|(id, _)| id);
             let lost = begun.filter(|id| (placement.began(*id).0 < index) == is_shortened);
-            Some(Self { is_shortened, ..Self::shortened(index, &nodes, lost.collect(), placement) })
+            let mut loss = Self::shortened(index, &nodes, lost.collect(), placement);
+            loss.is_shortened = is_shortened;
+            if is_shortened {
+                loss.extent.times = placement.unsynced_times(&nodes, &loss.partitions);
+            }
+            Some(loss)
         };
         [false, true].into_iter().filter_map(of_kind).collect()
     }
@@ -68,13 +130,19 @@ impl Loss {
             placement.member(*node).map_or_else(|| node.to_string(), |member| member.name.clone())
         };
         let nodes = nodes.iter().map(name).collect::<Vec<_>>().join(", ");
-        Self { index, is_shortened: true, nodes, partitions, at_ms: 0, ticks: None }
+        let extent = Extent::default();
+        Self { index, is_shortened: true, nodes, partitions, at_ms: 0, ticks: None, extent }
     }
 
     fn absorb(&mut self, other: &Self) {
         self.partitions = self.partitions.iter().chain(other.partitions.iter()).collect();
         self.is_shortened &= other.is_shortened;
         self.ticks = None;
+        self.at_ms = self.at_ms.max(other.at_ms);
+        let Extent { symbols, times, snapshot } = &mut self.extent;
+        *symbols = symbols.zip(other.extent.symbols).map(|(a, b)| a.max(b));
+        *times = times.with(other.extent.times);
+        snapshot.take_if(|_| other.extent.snapshot.is_none());
     }
 }
 
@@ -82,6 +150,30 @@ impl Losses {
     /// The losses, the oldest first.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Loss> {
         self.list.iter()
+    }
+
+    /// Gives the losses the extents that a snapshot of the log has stored, in their order.
+    pub fn set_extents(&mut self, extents: Vec<Extent>) {
+        self.list.iter_mut().zip(extents).for_each(|(loss, extent)| loss.extent = extent);
+    }
+
+    /// Records that a restored snapshot lacked ticks. A repeated restore adds no second loss.
+    pub(super) fn inherit(
+        &mut self,
+        index: u64,
+        InheritedLoss { snapshot, partitions, times }: InheritedLoss,
+    ) {
+        let extent =
+            Extent { symbols: None, times: LostTimes::of(times), snapshot: Some(snapshot) };
+        let nodes = String::new();
+        let mut loss =
+            Loss { index, is_shortened: true, nodes, partitions, at_ms: 0, ticks: None, extent };
+        let is_same =
+            |it: &Loss| it.extent.snapshot.is_some() && it.extent.times == loss.extent.times;
+        if let Some(place) = self.list.iter().position(is_same) {
+            loss.absorb(&self.list.remove(place));
+        }
+        self.add(loss);
     }
 
     pub(super) fn add(&mut self, loss: Loss) {
@@ -128,11 +220,26 @@ impl Placement {
         self.journals.shortened.get(&partition).is_some_and(|it| it.at > after && !it.has_synced)
     }
 
-    /// Records the losses of the last entry.
-    pub(crate) fn record_losses(&mut self, events: &[Event]) {
+    /// The times of the ticks that partitions lack after they went on from the journals of `nodes`.
+    fn unsynced_times(&self, nodes: &[NodeId], partitions: &Partitions) -> LostTimes {
+        if partitions.iter().any(|partition| self.has_lost_synced_ticks(partition, Epoch(0))) {
+            return LostTimes::UNKNOWN;
+        }
+        let told =
+            |node| self.recovery.unsynced.get(node).map_or(LostTimes::UNKNOWN, |it| it.times);
+        nodes.iter().map(told).fold(LostTimes::NONE, LostTimes::with)
+    }
+
+    /// Records the losses of the last entry, after which so many symbols exist.
+    pub(crate) fn record_losses(&mut self, events: &[Event], symbols: u32) {
         if self.records_since().is_some() {
             for loss in Loss::of(self.index, events, self) {
                 Arc::make_mut(&mut self.recovery).losses.add(loss);
+            }
+        }
+        if self.recovery.losses.iter().any(|loss| loss.extent.symbols.is_none()) {
+            for loss in &mut Arc::make_mut(&mut self.recovery).losses.list {
+                loss.extent.symbols.get_or_insert(symbols);
             }
         }
     }

@@ -52,12 +52,13 @@ use crate::space::SpaceReport;
 use crate::topology::{Event, FeedPositions, MemberState, Placement, Refused};
 use disks::DiskReport;
 use fork::Fork;
-use losses::Losses;
+use losses::{InheritedLoss, Losses};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use surplus::Evidence;
 use zepto_abi::{Epoch, Incarnation, NodeId};
+use zepto_core::lost_times::LostTimes;
 
 /// What the log knows about disks and losses. Empty in a cluster of an earlier version.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,6 +76,18 @@ pub struct Recovery {
     /// store this field separately.
     #[serde(skip)]
     pub forks: Vec<Fork>,
+    /// What members have told of their last power cuts. Snapshots store it separately, too.
+    #[serde(skip)]
+    pub unsynced: BTreeMap<NodeId, Unsynced>,
+}
+
+/// The ticks that an incarnation may have acknowledged, but not synced, when it ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unsynced {
+    /// The incarnation.
+    pub incarnation: Incarnation,
+    /// The event times of these ticks.
+    pub times: LostTimes,
 }
 
 /// An entry of the log about a disk or a loss.
@@ -103,6 +116,10 @@ pub enum RecoveryStep {
     Alone(NodeId),
     /// A member tells how full its disk is.
     Space(NodeId, Incarnation, SpaceReport),
+    /// A joining member tells which ticks the end of its journal may lack.
+    Unsynced(NodeId, Incarnation, Unsynced),
+    /// A snapshot is restored that lacks ticks.
+    Inherit(InheritedLoss),
 }
 
 impl Recovery {
@@ -141,6 +158,7 @@ impl Placement {
     ) -> Result<Vec<Event>, Refused> {
         if let RecoveryStep::NewLog(node, incarnation)
         | RecoveryStep::Disk(node, incarnation, _)
+        | RecoveryStep::Unsynced(node, incarnation, _)
         | RecoveryStep::Space(node, incarnation, _) = *step
         {
             let member = self.member(node).ok_or(Refused::NoMember(node))?;
@@ -150,8 +168,17 @@ impl Placement {
                 return Err(Refused::Outdated { node, incarnation });
             }
         }
+        if let RecoveryStep::Inherit(InheritedLoss { partitions, .. }) = step
+            && (partitions.is_empty() || partitions.iter().any(|id| self.assignment(id).is_none()))
+        {
+            return Err(Refused::Invalid("a loss of a partition that does not exist".into()));
+        }
         let recovery = Arc::make_mut(&mut self.recovery);
         match *step {
+            RecoveryStep::Unsynced(node, _, told) => drop(recovery.unsynced.insert(node, told)),
+            RecoveryStep::Inherit(ref loss) => {
+                recovery.losses.inherit(self.index + 1, loss.clone())
+            }
             RecoveryStep::NewLog(node, _) => recovery.evidence.note_new_log(node),
             RecoveryStep::Disk(node, _, None) => drop(recovery.disks.remove(&node)),
             RecoveryStep::Disk(node, _, Some(ref report)) => {
@@ -179,6 +206,7 @@ impl Placement {
     pub(crate) fn forget_disk(&mut self, node: NodeId) {
         let recovery = Arc::make_mut(&mut self.recovery);
         recovery.disks.remove(&node);
+        recovery.unsynced.remove(&node);
         self.spaces.remove(&node);
         recovery.evidence.forget(node);
         self.forget_unfinished(node);

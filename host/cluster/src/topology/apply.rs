@@ -63,7 +63,7 @@ impl Topology {
                     self.renew_feeds(Epoch(index));
                 }
                 self.drop_blank_losses(command, &mut events);
-                self.placement.record_losses(&events);
+                self.placement.record_losses(&events, self.symbols.len());
                 if !command.leaves_placement() {
                     self.placement.tidy_offers(self.version);
                     if self.version >= Version::HISTORY {

@@ -264,6 +264,11 @@ impl Command {
             {
                 Version::CHECKS
             }
+            Self::Recovery(step)
+                if matches!(**step, RecoveryStep::Unsynced(..) | RecoveryStep::Inherit(_)) =>
+            {
+                Version::SERVED
+            }
             Self::Recovery(_) | Self::KeepDrain { .. } => Version::DISKS,
             Self::Change { changes, .. } if changes.iter().any(AssignmentChange::rewinds) => {
                 Version::REWIND

@@ -19,6 +19,7 @@ use zepto_load::overlap::{Counts, Gate, Overlap, OverlapError, Replacement};
 use zepto_load::pump::{self, BATCH_ROWS, Finished, Pumped, SendError, Sent, Target};
 use zepto_load::retention::Watch;
 use zepto_load::route::{Choices, Earlier, Route};
+use zepto_load::seams::Seams;
 use zepto_load::start::StartError;
 
 use crate::failure::Failure;
@@ -140,6 +141,7 @@ impl Plan {
         let mut watch = Handle::current().block_on(Watch::begin(cluster.client, &target));
         // A pipe may never end, so the warning about retention cannot wait for its end.
         let reports_early = feed.progress().total.is_none();
+        let mut seams = Seams::default();
         let mut pumped = match producer {
             None if cluster.gauges.is_stopped() => {
                 Pumped::nothing(0, Err(SendError::Stopped.into()))
@@ -149,6 +151,7 @@ impl Plan {
                 let may_cancel = feed.may_cancel_trades();
                 let mut in_pauses = corrections::InPauses::default();
                 let mut note = |sent: Sent<'_>| {
+                    seams.note(sent);
                     if may_cancel {
                         self.corrections.note(sent, table);
                     }
@@ -169,6 +172,10 @@ impl Plan {
         let mut unread = 0;
         if is_acknowledged(&pumped) {
             closed = self.close(cluster, &mut gate, feed.names(), later.is_empty());
+            // Only an input whose times meet stored ticks can step back behind them.
+            if closed.is_ok() && (gate.counts().overlapping > 0 || overlap == Overlap::Skip) {
+                closed = seams.join(cluster, table, feed.names());
+            }
         } else if self.counts_rest && !cluster.gauges.is_stopped() {
             let all = gate.rows_read() + count_rest(&mut *feed);
             let known = pumped.account.accepted + gate.counts().left_out().rows();

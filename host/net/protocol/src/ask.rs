@@ -73,6 +73,7 @@ fn ask_boxed<'a>(
         let answer = peers.call(address, request.encode(), deadline).await?;
         match Response::decode(&answer)? {
             Response::Unsupported { why } => Err(AskError::Unsupported(why)),
+            Response::Gap { why } => Err(AskError::Gap(why)),
             response => Ok(response),
         }
     })

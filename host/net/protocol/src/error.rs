@@ -38,6 +38,10 @@ pub enum AskError {
     /// The cluster has begun a longer operation, which has not succeeded.
     #[error("{0}")]
     Failed(String),
+    /// The answer would lack ticks that are lost or still being restored, or its book has a flaw.
+    /// A client that allows gaps gets what there is.
+    #[error("{0}")]
+    Gap(String),
     /// The owner of a series has failed, and the query accepts a partial answer.
     #[error("no answer from the owner: {}", .0.iter().map(Missing::to_string).collect::<String>())]
     Missing(Vec<Missing>),
@@ -76,7 +80,10 @@ impl From<CallError> for AskError {
     fn from(error: CallError) -> Self {
         match error {
             CallError::NotSent(
-                ref why @ NotSent::Unwelcome { reason: HelloRefusal::Secret, .. },
+                ref why @ NotSent::Unwelcome {
+                    reason: HelloRefusal::Secret | HelloRefusal::Denied,
+                    ..
+                },
             ) => Self::Denied(why.to_string()),
             CallError::NotSent(NotSent::Unwelcome {
                 reason: HelloRefusal::Version, text, ..

@@ -52,6 +52,8 @@ pub struct Config {
     /// The secret that both sides must prove; there is no fallback. Without a secret, peers are not
     /// authenticated and nothing is encrypted.
     pub secret: Option<ClusterSecret>,
+    /// If set, a server takes connections only from these users of its machine.
+    pub users: Option<crate::LocalUsers>,
 }
 
 impl Default for Config {
@@ -77,6 +79,7 @@ impl Default for Config {
             reconnect_min: ms(limits::RECONNECT_MIN_MS),
             reconnect_max: ms(limits::RECONNECT_MAX_MS),
             secret: None,
+            users: None,
         }
     }
 }

@@ -36,3 +36,4 @@ pub use server::Server;
 pub use server::bind::{BindError, Bound, bind, bind_tcp};
 pub use server::drain::DrainReport;
 pub use server::handler::{Admission, Handler, HandlerError, PeerInfo, Rejection};
+pub use server::users::{LocalUsers, Stranger};

@@ -13,9 +13,9 @@ pub use identity::IdentityError;
 pub use member::MemberFile;
 
 use identity::Identity;
-use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use zepto_core::Incarnation;
 use zepto_core::limits::{CONFIG_BYTES_MAX, NODE_NAME_BYTES_MAX};
@@ -317,8 +317,7 @@ fn create_directory(path: &Path) -> Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(io_error("access", path)(error)),
     }
-    let mut builder = DirBuilder::new();
-    builder.recursive(true).mode(0o700).create(path).map_err(io_error("create", path))?;
+    zepto_private::folder(path).map_err(io_error("create", path))?;
     match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => sync_directory(parent),
         _ => Ok(()),
@@ -346,14 +345,7 @@ fn is_fresh(path: &Path) -> Result<bool> {
 
 fn lock(directory: &Path) -> Result<LockFile> {
     let path = directory.join(LOCK_FILE);
-    let file = OpenOptions::new()
-        .read(true)
-        .write(true)
-        .create(true)
-        .truncate(false)
-        .mode(0o600)
-        .open(&path)
-        .map_err(io_error("open", &path))?;
+    let file = zepto_private::file().read(true).open(&path).map_err(io_error("open", &path))?;
     match file.try_lock() {
         Ok(()) => Ok(LockFile { file, process: std::process::id() }),
         Err(TryLockError::WouldBlock) => Err(DataDirError::InUse(directory.to_owned())),
@@ -406,13 +398,7 @@ fn write_identity(directory: &Path, identity: &Identity) -> Result<()> {
 fn replace_file(directory: &Path, name: &str, text: &str) -> Result<()> {
     let new = directory.join(format!("{name}{NEW}"));
     let fail = io_error("write", &new);
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&new)
-        .map_err(&fail)?;
+    let mut file = zepto_private::create(&new).map_err(&fail)?;
     file.write_all(text.as_bytes()).map_err(&fail)?;
     file.sync_all().map_err(&fail)?;
     let path = directory.join(name);

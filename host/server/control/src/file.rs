@@ -84,6 +84,7 @@ pub(crate) fn create_database<T>(
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(fail(error)),
         _ => {}
     }
+    zepto_private::create_new(&partial).map_err(fail)?;
     let database =
         builder().create(&partial).map_err(|error| open_error(&partial, &error.into()))?;
     let made = init(database)?;

@@ -37,6 +37,7 @@ pub use machine::cores::CoreSet;
 pub use membership::leave::{Abandoned, Cause};
 pub use node::{Node, StopReport};
 pub use observe::admin::login::key_in;
+pub use observe::admin::loopback::foreign_host;
 pub use observe::admin::metrics_page::MetricsPage;
 pub use observe::admin::pages::of_metrics;
 pub use shards::Round;

@@ -98,7 +98,6 @@ async fn start_once(mut config: Config) -> Result<Node, StartError> {
         tracing::warn!("{why}");
     }
     let (secret, access) = access::open(&config)?;
-    let rpc = zepto_rpc::Config { secret, ..zepto_rpc::Config::default() };
     let mut data_dir = DataDir::open(&config.data_dir, &config.node_id)?;
     config.shards = Some(if config.chooses_shards() {
         data_dir.keep_shards(config.shard_count())?
@@ -106,6 +105,8 @@ async fn start_once(mut config: Config) -> Result<Node, StartError> {
         config.shard_count()
     });
     let bound = zepto_rpc::bind(&config.listen)?;
+    let users = config.local_users(bound.address);
+    let rpc = zepto_rpc::Config { secret, users, ..zepto_rpc::Config::default() };
     let Connected { local, consensus } =
         connect(&config, &rpc, access, bound.address, &mut data_dir)?;
     let storage = Arc::new(Storage::new(&config, &local));
@@ -347,8 +348,13 @@ fn assemble(
     let snapshots = Arc::new(Snapshots::new(config, local, &joined, emptied, is_new));
     let history = storage.start_history(config, &service.local, &joined, tasks);
     observer.start(&joined, &snapshots, &balancer, tasks);
-    let direct =
-        DirectQueries::start(&joined, Arc::clone(&local.env), config.idle.policy(), tasks)?;
+    let direct = DirectQueries::start(
+        &joined,
+        Arc::clone(&snapshots),
+        Arc::clone(&local.env),
+        config.idle.policy(),
+        tasks,
+    )?;
     let files = config.images_dir().map(|folder| ImageFiles { folder, cluster });
     let images = Images::new(files, Arc::clone(&observer.images));
     let queries = Queries::start(&joined, local.peers.clone(), images, tasks);

@@ -6,9 +6,8 @@
 
 use crate::file::Sha256;
 use std::collections::BTreeMap;
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::{self, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use zepto_abi::plugin::PluginStatus;
@@ -149,8 +148,7 @@ pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let _one_at_a_time = REPLACING.locked();
     let mut new: PathBuf = path.to_owned();
     new.as_mut_os_string().push(".new");
-    let mut options = OpenOptions::new();
-    let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&new)?;
+    let mut file = zepto_private::create(&new)?;
     file.write_all(bytes)?;
     file.sync_all()?;
     fs::rename(&new, path)?;

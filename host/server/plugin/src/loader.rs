@@ -9,8 +9,6 @@ use crate::kv::Kv;
 use crate::native::{self, Library, NativeInstance};
 use crate::verdict::{judge, known_capabilities};
 use crate::wasm::{Engines, Module, Scan, WasmInstance};
-use std::fs::DirBuilder;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use zepto_message::Info;
 
@@ -99,7 +97,7 @@ impl Loader {
         allow_native: bool,
         engines: impl FnOnce(&Path) -> Result<Engines, LoadError>,
     ) -> Result<Self, LoadError> {
-        if let Err(error) = DirBuilder::new().recursive(true).mode(0o700).create(directory) {
+        if let Err(error) = zepto_private::folder(directory) {
             tracing::warn!(%error, directory = %directory.display(), "plugins cannot store files");
         }
         let copies = directory.join(NATIVE);

@@ -49,8 +49,9 @@ impl Subject {
         let read = async {
             let mut reader =
                 client.bars_with(self.series(None), from_ns..to_ns, calendar, options).await?;
-            let bars = Vec::from_iter(reader.all().await?.iter().filter_map(bar));
-            if bars.is_empty() && reader.unpriced() > 0 {
+            let all = reader.all().await?;
+            let bars = Vec::from_iter(all.iter().filter_map(bar));
+            if bars.is_empty() && all.iter().any(|it| it.aggregate.size > 0) {
                 return Ok(note("The sale conditions of these trades let none set a price."));
             }
             Ok(json!({ "bars": bars, "is_of_quotes": options.price.is_some() }))

@@ -3,7 +3,7 @@
 use crate::Subject;
 use zepto_client::query::GapCheck;
 use zepto_client::rows::RowScan;
-use zepto_client::scan::{Scan, Selection};
+use zepto_client::scan::{Scan, Selection, TimeRange};
 use zepto_client::{Client, ClientError};
 use zepto_export::{Lines, Text};
 
@@ -13,7 +13,7 @@ const NAME_CHARACTERS_MAX: usize = 100;
 /// A file that is being read. It holds a few blocks.
 #[derive(Debug)]
 pub struct Download {
-    /// Plain ASCII. It says if the cluster is known to have lost ticks of the symbol.
+    /// Plain ASCII: the symbol and the range, and if the cluster is known to have lost such ticks.
     pub file_name: String,
     header: Option<String>,
     source: Source,
@@ -46,8 +46,17 @@ impl Subject {
         let plain = |it: char| if it.is_ascii_alphanumeric() { it } else { '_' };
         let name = String::from_iter(self.symbol.chars().take(NAME_CHARACTERS_MAX).map(plain));
         let lack = if gaps.known.is_some() { "-incomplete" } else { "" };
-        Ok(Download { file_name: format!("{name}{lack}.csv"), header: Some(header), source, gaps })
+        let file_name = format!("{name}{}{lack}.csv", range_in_name(self.times));
+        Ok(Download { file_name, header: Some(header), source, gaps })
     }
+}
+
+/// Such as `-from-20240808T235700Z-to-20240808T235800Z`.
+fn range_in_name(TimeRange { from_ns, to_ns }: TimeRange) -> String {
+    let ends = [("from", from_ns, 0), ("to", to_ns, TimeRange::NO_END)].into_iter();
+    let given = ends.filter(|(_, time_ns, none)| time_ns != none);
+    let plain = |time_ns| zepto_core::text::time(time_ns).replace(['-', ':'], "");
+    given.map(|(word, time_ns, _)| format!("-{word}-{}", plain(time_ns))).collect()
 }
 
 impl Download {

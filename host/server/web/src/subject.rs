@@ -88,7 +88,7 @@ impl Subject {
 
     /// The definition of its table, if that has rows.
     pub(crate) async fn row_table(&self, client: &Client) -> Result<Option<Table>, ClientError> {
-        client.recent_table_with_fields(self.table).await
+        client.table_with_fields(self.table).await
     }
 }
 

@@ -148,6 +148,7 @@ test("the catalogue leads to any range of time, and to its CSV", async (t) => {
   const exported = await zepto("export OLD --table past --from 2024-08-10 --to 2024-08-11");
   assert.equal(readFileSync(await download.path(), "utf8"), exported);
   assert.equal(exported.split("\n").length, 26);
+  assert.equal(download.suggestedFilename(), "OLD-from-20240810T000000Z-to-20240811T000000Z.csv");
 
   const { x, y, width } = await page.locator("#candles .u-over").boundingBox();
   await page.mouse.move(x + 0.3 * width, y + 50);

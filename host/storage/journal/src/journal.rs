@@ -513,6 +513,7 @@ impl Parts {
             file,
             waiting: None,
             bytes: Vec::new(),
+            witness: None,
         };
         let manifest = log.map(|saved| saved.manifest);
         let checkpointer = Checkpointer::new(shared.clone(), shard, received, news, manifest)?;

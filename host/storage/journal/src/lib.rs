@@ -50,4 +50,4 @@ pub use shared::{Counters, Worker};
 pub use slices::Grain;
 pub use write::recorder::Recorder;
 pub use write::syncer::Syncer;
-pub use write::writer::Writer;
+pub use write::writer::{Witness, Writer};

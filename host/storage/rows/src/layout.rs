@@ -22,11 +22,12 @@
 
 use zepto_core::Tick;
 use zepto_core::hash::mix;
-use zepto_core::kinds::KindSet;
+pub use zepto_core::kinds::is_of_row;
+use zepto_core::kinds::{self, KindSet, OF_ROW};
 use zepto_core::limits::FIELDS_MAX;
 
 /// The kind of the one tick that every row has.
-pub const HEAD: u8 = 64;
+pub const HEAD: u8 = kinds::ROW_HEAD;
 /// The kinds of all ticks of rows: 64 to 127.
 pub const KINDS: KindSet = KindSet::of_words([0, u64::MAX, 0, 0]);
 /// The most fields of a row that is one tick.
@@ -37,8 +38,6 @@ const PART_FIELDS: usize = 4;
 pub const WIDEST_ROW_TICKS: usize = FIELDS_MAX.div_ceil(PART_FIELDS);
 const _: () = assert!(WIDEST_ROW_TICKS <= 64, "each tick of a row has a kind of its own");
 
-/// The flag that tells the ticks of rows from others of these kinds.
-const OF_ROW: u8 = 1 << 6;
 const IS_WIDE: u8 = 1 << 7;
 /// The bits of the checksum. With 32, a hundred thousand rows of one symbol and time would have
 /// equal ones.
@@ -48,12 +47,6 @@ const COUNT_SHIFT: u32 = 56;
 #[inline]
 pub(crate) const fn empty_flag(slot: usize) -> u8 {
     2 << slot
-}
-
-/// Whether a tick belongs to a row.
-#[inline]
-pub fn is_of_row(tick: &Tick) -> bool {
-    tick.kind & 0xc0 == HEAD && tick.flags & OF_ROW != 0
 }
 
 /// Whether a tick belongs to a row and is not its head, so that a count of rows leaves it out.

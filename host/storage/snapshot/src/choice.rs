@@ -75,9 +75,10 @@ pub fn choose(directories: &[PathBuf], selection: &Selection) -> Result<Choice, 
     let feeds = oldest.map(|oldest| oldest.feeds.clone()).unwrap_or_default();
     let names = manifests().map(|manifest| manifest.name.clone()).collect();
     let follows_loss = manifests().any(|manifest| manifest.follows_loss);
+    let losses = manifests().flat_map(|manifest| manifest.lacks()).collect();
     let tables = latest_tables(manifests());
     Ok(Choice {
-        manifest: Manifest { feeds, follows_loss, tables, ..manifest.clone() },
+        manifest: Manifest { feeds, follows_loss, losses, tables, ..manifest.clone() },
         sources,
         names,
         damaged,

@@ -81,7 +81,7 @@ pub fn begin(base: &Path, name: &str, own: &str) -> Result<String, SnapshotError
     let directory = partial(base, name);
     create_directories(&directory)?;
     let path = directory.join(FOLDER);
-    match File::create_new(&path) {
+    match zepto_private::create_new(&path) {
         Ok(mut file) => {
             let written = file.write_all(own.as_bytes()).and_then(|()| file.sync_all());
             written.map_err(SnapshotError::file(&path))?;
@@ -90,7 +90,7 @@ pub fn begin(base: &Path, name: &str, own: &str) -> Result<String, SnapshotError
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
             create_directories(&directory.join(SHARED))?;
             let shared = directory.join(SHARED).join(own);
-            File::create(&shared).map_err(SnapshotError::file(&shared))?;
+            zepto_private::create(&shared).map_err(SnapshotError::file(&shared))?;
             // The other node may not have written it yet.
             for _ in 0..ATTEMPTS {
                 let mut text = String::new();

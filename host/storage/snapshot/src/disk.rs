@@ -41,7 +41,7 @@ pub(crate) fn create_directories(path: &Path) -> Result<(), SnapshotError> {
         }
         parents.push(parent);
     }
-    fs::create_dir_all(&path).map_err(SnapshotError::file(&path))?;
+    zepto_private::folder(&path).map_err(SnapshotError::file(&path))?;
     parents.into_iter().try_for_each(sync_directory)
 }
 
@@ -66,8 +66,8 @@ pub(crate) fn write_checked(path: &Path, value: &impl Serialize) -> Result<(), S
     let write = || {
         let mut bytes = postcard::to_vec(value).map_err(io::Error::other)?;
         bytes.extend(xxh3_64(&bytes).to_le_bytes());
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        let mut file = File::create(path)?;
+        path.parent().map_or(Ok(()), zepto_private::folder)?;
+        let mut file = zepto_private::create(path)?;
         file.write_all(&bytes)?;
         file.sync_all()
     };

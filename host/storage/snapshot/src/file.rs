@@ -54,9 +54,9 @@ impl ParquetFile {
     ) -> Result<Self, SnapshotError> {
         let path = directory.join(&name);
         if let Some(parent) = path.parent() {
-            fs::create_dir_all(parent).map_err(SnapshotError::file(parent))?;
+            zepto_private::folder(parent).map_err(SnapshotError::file(parent))?;
         }
-        let file = File::create(&path).map_err(SnapshotError::file(&path))?;
+        let file = zepto_private::create(&path).map_err(SnapshotError::file(&path))?;
         let summed = Summed { file, bytes: 0, sum: Xxh3::new() };
         let wrong = SnapshotError::parquet(&path);
         let properties = schema::properties().map_err(&wrong)?;

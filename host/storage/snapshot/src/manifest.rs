@@ -72,9 +72,34 @@ pub struct Manifest {
     /// Whether the cluster had a loss on record, so that acknowledged ticks may be missing.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub follows_loss: bool,
+    /// These losses. Snapshots of earlier releases do not say which they were.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<CarriedLoss>,
     /// The tables that had names.
     #[serde(default, skip_serializing_if = "Tables::is_empty")]
     pub tables: Tables,
+}
+
+/// Ticks that a snapshot may lack, because its cluster had lost them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CarriedLoss {
+    /// Their partitions.
+    pub partitions: Partitions,
+    /// Their first event time, in nanoseconds since 1970.
+    pub from_ns: u64,
+    /// The first event time after them.
+    pub to_ns: u64,
+}
+
+impl Manifest {
+    /// What the snapshot may lack. A loss without an extent may have taken anything before the cut.
+    pub fn lacks(&self) -> Vec<CarriedLoss> {
+        if !self.follows_loss || !self.losses.is_empty() {
+            return self.losses.clone();
+        }
+        let to_ns = self.cut_ms.saturating_mul(1_000_000);
+        vec![CarriedLoss { partitions: Partitions::all(self.partitions), from_ns: 0, to_ns }]
+    }
 }
 
 /// What one node has written.
@@ -425,7 +450,7 @@ fn create_draft(directory: &Path) -> io::Result<(PathBuf, File)> {
     let mut number = 0u32;
     loop {
         let path = directory.join(format!(".{FILE}.{number}"));
-        match File::create_new(&path) {
+        match zepto_private::create_new(&path) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
             created => return Ok((path, created?)),
         }
@@ -475,7 +500,7 @@ pub(crate) mod tests {
         for (at, bit) in (0..text.len()).flat_map(|at| [(at, 1), (at, 4)]) {
             let mut changed = text.clone();
             changed[at] ^= bit;
-            fs::write(directory.path().join(FILE), changed).unwrap();
+            zepto_private::write(directory.path().join(FILE), changed).unwrap();
             match Manifest::read(directory.path()) {
                 Ok(read) => assert_eq!(read, manifest, "byte {at}"),
                 Err(error) => assert!(matches!(error, SnapshotError::Damaged { .. }), "{error}"),
@@ -491,7 +516,7 @@ pub(crate) mod tests {
         later["unknown"] = 1.into();
         later["checksum"] = checksum_of(later.as_object().unwrap().clone()).into();
         for object in [earlier, later] {
-            fs::write(directory.path().join(FILE), object.to_string()).unwrap();
+            zepto_private::write(directory.path().join(FILE), object.to_string()).unwrap();
             assert_eq!(Manifest::read(directory.path()).unwrap(), own_folders());
         }
     }

@@ -158,6 +158,12 @@ impl Aggregate {
         }
     }
 
+    /// The sum of sizes; `None` for a bar made of rows that tell no volume. Such a bar has a carry
+    /// but no size, which ticks cannot give.
+    pub const fn volume(&self) -> Option<u128> {
+        if self.size == 0 && self.overflow() { None } else { Some(self.size) }
+    }
+
     /// Whether the sum of price times size does not fit `notional`.
     pub const fn overflow(&self) -> bool {
         self.notional_carry != 0

@@ -124,6 +124,8 @@ pub struct Step {
     pub cursor: Option<Cursor>,
     /// Most ticks of the page.
     pub rows_max: u32,
+    /// Whether the reader takes a page that may lack lost ticks. The store knows of no losses.
+    pub allows_gaps: bool,
 }
 
 /// How much a table has.

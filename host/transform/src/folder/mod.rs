@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `state` | a checkpoint, and after it the log of the entries since |
 //! | `old-symbols` | during a rebuild, the symbols whose old output is still to be deleted |
+//! | `output` | what the transform has written, and after it the digests of the ticks since |
 //! | `module.wasm` | the module, if it came with zepto, so that an upgrade does not change it |
 //!
 //! A runner takes the folder by renaming the subfolder to the next number. An earlier runner then
@@ -12,6 +13,7 @@
 
 mod frames;
 
+use crate::authorship::Authorship;
 use crate::machine::{Entry, Saved};
 use frames::{Frames, Malformed, bytes_of, frame, ticks_of};
 use serde::{Deserialize, Serialize};
@@ -28,6 +30,7 @@ const FORMAT: &[u8] = b"zepto transform 1\n";
 const RUN: &str = "zepto-run-";
 const STATE: &str = "state";
 const OLD_SYMBOLS: &str = "old-symbols";
+const OUTPUT: &str = "output";
 const MODULE: &str = "module.wasm";
 
 /// Why a folder cannot be used.
@@ -180,7 +183,7 @@ impl Folder {
         let folder = Self::of(top, last.map_or(1, |run| run.saturating_add(1)));
         let taken = match last {
             Some(run) => fs::rename(Self::of(top, run).run, &folder.run),
-            None => fs::create_dir_all(&folder.run).and_then(|()| sync(&top.join(".."))),
+            None => zepto_private::folder(&folder.run).and_then(|()| sync(&top.join(".."))),
         };
         match taken.and_then(|()| sync(top)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Err(FolderError::Taken),
@@ -231,6 +234,32 @@ impl Folder {
         self.replace(OLD_SYMBOLS, &[FORMAT, &frame(symbols, &[])]).map(drop)
     }
 
+    /// What the transform had written when that was last kept, and the digests noted since. Without
+    /// a sound file it is known to have written nothing, so a rebuild deletes nothing unasked.
+    pub fn authorship(&self) -> Result<(Authorship, Vec<u64>), FolderError> {
+        let bytes = self.read(OUTPUT)?.unwrap_or_default();
+        let mut frames = Frames(bytes.strip_prefix(FORMAT).unwrap_or_default());
+        let Ok(Some((authorship, _))) = frames.next() else { return Ok(Default::default()) };
+        let mut since = Vec::new();
+        while let Ok(Some((digests, _))) = frames.next::<Vec<u64>>() {
+            since.extend(digests);
+        }
+        Ok((authorship, since))
+    }
+
+    /// Replaces what [`Self::authorship`] reads, and returns the file for [`Self::note_output`].
+    pub fn keep_authorship(&self, all: &Authorship, since: &[u64]) -> Result<File, FolderError> {
+        self.replace(OUTPUT, &[FORMAT, &frame(all, &[]), &frame(&since, &[])])
+    }
+
+    /// Notes the digests of ticks before they are sent. It does not sync: after a power cut, the
+    /// next runner notes them again from the log.
+    pub fn note_output(&self, mut file: &File, digests: &[u64]) -> Result<(), FolderError> {
+        let written = file.write_all(&frame(&digests, &[]));
+        self.check()?;
+        written.map_err(|error| about(&self.run.join(OUTPUT))(error))
+    }
+
     /// Keeps a module for [`kept_module`], or none.
     pub fn keep_module(&self, bytes: Option<&[u8]>) -> Result<(), FolderError> {
         let path = self.run.join(MODULE);
@@ -265,7 +294,7 @@ impl Folder {
         let write = || {
             // An earlier runner may have a file of this name open.
             remove(&new)?;
-            let mut file = File::create_new(&new)?;
+            let mut file = zepto_private::create_new(&new)?;
             parts.iter().try_for_each(|part| file.write_all(part))?;
             file.sync_all()?;
             fs::rename(&new, self.run.join(name))?;

@@ -5,7 +5,7 @@
 //! the two does not look like a lost folder.
 
 use super::input::options_of;
-use super::{RunError, Setting, rebuild};
+use super::{RunError, Setting, rebuild, written};
 use crate::folder::{Definition, Folder, Start, State};
 use crate::machine::Machine;
 use crate::stage::Stage;
@@ -168,10 +168,12 @@ fn begin(setting: Setting<'_>) -> Result<Folder, RunError> {
     })?;
     start.into = prepare_table(setting, &mut stage)?;
     if plan.is_rebuild {
-        rebuild::check(setting, &start)?;
+        let folder = Folder::find(&plan.folder)?;
+        let authorship = || written::inherited(folder.as_ref(), &start, plan.replaces_all);
+        rebuild::check(setting, &start, authorship)?;
     }
     if let Some(from_ns) = plan.from_ns.filter(|from_ns| *from_ns > wall_ns) {
-        let from = crate::shown(from_ns);
+        let from = zepto_core::text::time(from_ns);
         (setting.say)(format!("warning: the transform gets no tick before {from}, in the future"));
     }
     let saved = Machine::new(stage, subscriber.position().to_string()).save()?;
@@ -184,6 +186,7 @@ fn begin(setting: Setting<'_>) -> Result<Folder, RunError> {
     }
     let file = transform.file();
     folder.keep_module(stock::which(file.sha256).map(|_| &*file.bytes))?;
+    folder.keep_authorship(&written::inherited(Some(&folder), &start, plan.replaces_all)?, &[])?;
     folder.checkpoint(&start, &saved)?;
     Ok(folder)
 }

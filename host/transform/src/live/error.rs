@@ -73,6 +73,19 @@ pub enum RunError {
         /// That of the last one before the input.
         last: String,
     },
+    /// A rebuild would delete rows that the transform is not known to have written.
+    #[error(
+        "the table has rows of {symbol:?} that the folder of --state does not know as output of \
+         this transform, so they may be those of another writer; give --into a table of its own, or \
+         add --replace-all to delete {} or more, of any writer",
+        zepto_core::text::counted(*rows, "row")
+    )]
+    OtherWriters {
+        /// A symbol with such rows.
+        symbol: String,
+        /// The rows that the rebuild would delete of the symbols that were looked at.
+        rows: u64,
+    },
     /// Ticks of the input are gone.
     #[error("the input has a gap ({0}); {REBUILD}")]
     Gap(String),

@@ -157,7 +157,7 @@ impl<'a> Input<'a> {
             (self.setting.say)(format!(
                 "warning: a tick of {symbol:?} has the time {}, in the future; the runner does not \
                  let such a tick move event time{meanwhile}",
-                crate::shown(tick.event_time_ns)
+                zepto_core::text::time(tick.event_time_ns)
             ));
         }
     }
@@ -182,7 +182,7 @@ impl<'a> Input<'a> {
                 say("ticks arrive again".into());
             }
             Event::Deleted(deletion) => {
-                say(format!("warning: {}; {STAYS}", deletion.describe(crate::shown)))
+                say(format!("warning: {}; {STAYS}", deletion.describe(zepto_core::text::time)))
             }
             Event::UnknownDeletions => {
                 say(format!("warning: {}; {STAYS}", Event::UNKNOWN_DELETIONS))

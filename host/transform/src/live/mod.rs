@@ -6,6 +6,7 @@ mod input;
 mod rebuild;
 mod sink;
 mod status;
+mod written;
 
 pub use crate::machine::Counts;
 pub use error::RunError;
@@ -56,6 +57,8 @@ pub struct Plan {
     pub from_ns: Option<u64>,
     /// Whether to begin again, and to replace the output from that time on.
     pub is_rebuild: bool,
+    /// Whether that replaces also the rows that are not known to be its own.
+    pub replaces_all: bool,
     /// The size of the log from which a checkpoint replaces it, unless that is larger.
     pub log_bytes: u64,
 }
@@ -211,9 +214,9 @@ impl<'a> Runner<'a> {
         let Self { machine, sink, .. } = self;
         let end = machine.progress.position + entry.steps();
         if end <= sink.kept_before() {
-            machine.apply(entry, |_| Ok::<_, RunError>(()))?;
+            machine.apply(entry, |output| sink.note(output, end))?;
         } else {
-            machine.apply(entry, |output| sink.send(output))?;
+            machine.apply(entry, |output| sink.send(output, end))?;
             sink.mark(end)?;
         }
         self.setting.report(machine.progress.counts);
@@ -231,7 +234,7 @@ impl<'a> Runner<'a> {
 
     /// Replaces the log by the state after it, once the cluster has all output so far for good.
     fn checkpoint(&mut self) -> Result<Log, RunError> {
-        self.sink.commit()?;
+        self.sink.commit(self.machine.progress.position)?;
         Ok(self.folder.checkpoint(&self.start, &self.machine.save()?)?)
     }
 }

@@ -1,6 +1,7 @@
 //! Sends the output through a named producer.
 
 use super::rebuild::OldOutput;
+use super::written::Written;
 use super::{RunError, Setting};
 use crate::folder::{Folder, Start};
 use crate::output::Output;
@@ -29,6 +30,7 @@ pub(super) struct Sink<'a> {
     /// The time from which the output replaces the old one. Earlier output is left out.
     from_ns: u64,
     pub old: OldOutput<'a>,
+    written: Written<'a>,
     has_warned_of_early: bool,
 }
 
@@ -40,7 +42,9 @@ impl<'a> Sink<'a> {
         let (durability, options) = (Durability::Replicated, ProducerOptions::default());
         let named =
             client.named_producer_in_session(&plan.name, start.session, durability, options);
-        let producer = cluster.wait(named)?;
+        let mut producer = cluster.wait(named)?;
+        // The next run sends again what is not stored.
+        producer.waive_last_flush();
         let from_ns = start.from_ns.filter(|_| start.is_rebuild).unwrap_or(0);
         Ok(Self {
             setting,
@@ -51,6 +55,7 @@ impl<'a> Sink<'a> {
             ids: Vec::new(),
             from_ns,
             old: OldOutput::open(setting, folder, start)?,
+            written: Written::open(folder, start)?,
             has_warned_of_early: false,
         })
     }
@@ -65,8 +70,16 @@ impl<'a> Sink<'a> {
         self.producer.account().is_final()
     }
 
-    pub fn send(&mut self, output: &Output) -> Result<(), RunError> {
-        self.prepare(Vec::from_iter(output.names_from(self.ids.len()).map(String::from)))?;
+    /// Notes output of the entry that ends at a position as its own.
+    pub fn note(&mut self, output: &Output, position: u64) -> Result<(), RunError> {
+        let ticks = output.ticks().iter().filter(|tick| tick.event_time_ns >= self.from_ns);
+        Ok(self.written.add(position, ticks.map(|tick| (output.name_of(tick), tick)))?)
+    }
+
+    /// Notes such output, and sends it.
+    pub fn send(&mut self, output: &Output, position: u64) -> Result<(), RunError> {
+        self.prepare(output)?;
+        self.note(output, position)?;
         for tick in output.ticks() {
             if tick.event_time_ns < self.from_ns {
                 self.warn_of_early_output();
@@ -96,13 +109,14 @@ impl<'a> Sink<'a> {
         self.producer.ended().map_or(Ok(()), |reason| Err(RunError::Refused(reason)))
     }
 
-    /// Waits until the cluster has kept the last mark.
-    pub fn commit(&mut self) -> Result<(), RunError> {
+    /// Waits until the cluster has kept the last mark, which is this position.
+    pub fn commit(&mut self, position: u64) -> Result<(), RunError> {
         self.persist(|producer| match producer.commit(CHECK_EVERY) {
             Err(ClientError::NotReady(_)) => Ok(false),
             Err(ClientError::Refused { reason, .. }) => Err(RunError::Refused(reason)),
             kept => Ok(kept.map(|()| true)?),
-        })
+        })?;
+        Ok(self.written.commit(position)?)
     }
 
     /// Repeats an attempt until it says that it is done.
@@ -125,14 +139,15 @@ impl<'a> Sink<'a> {
     }
 
     /// Makes new symbols ready for their output.
-    fn prepare(&mut self, names: Vec<String>) -> Result<(), RunError> {
+    fn prepare(&mut self, output: &Output) -> Result<(), RunError> {
+        let names = Vec::from_iter(output.names_from(self.ids.len()).map(String::from));
         if names.is_empty() {
             return Ok(());
         }
         if let Some(name) = names.iter().find(|name| self.start.reads_back(name)) {
             return Err(RunError::OwnInput(name.clone()));
         }
-        self.old.delete(&names)?;
+        self.old.delete(&names, output, &mut self.written)?;
         self.ids.extend(self.producer.symbols(&names, DECIDE_WITHIN)?);
         Ok(())
     }

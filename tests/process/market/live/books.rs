@@ -8,7 +8,7 @@ use zepto_client::market::word::{self, mark, side};
 use zepto_client::market::{BookError, BookKind, BookState, LiveBook};
 use zepto_client::scan::Symbols;
 use zepto_client::subscriber::Event;
-use zepto_client::{Kind, Subscriber, SubscriberOptions, Tick};
+use zepto_client::{Client, Kind, Subscriber, SubscriberOptions, Tick};
 use zepto_core::hash::mix;
 use zepto_tests::harness::{LONG, SOON, eventually};
 
@@ -34,13 +34,11 @@ impl Program {
     #[track_caller]
     fn wait_equal(&self, subscriber: &mut Subscriber, count: usize) -> Vec<Event> {
         let is_equal = |live: &LiveBook| {
-            let stored = self.runtime.block_on(self.client.book(live.name(), ..u64::MAX, None));
-            stored.is_ok_and(|stored| {
-                let state = if stored.has_beginning() {
-                    BookState::Complete
-                } else {
-                    BookState::LacksBeginning
-                };
+            let read =
+                |client: &Client| self.runtime.block_on(client.book(live.name(), ..u64::MAX, None));
+            read(&self.client.allowing_gaps()).is_ok_and(|stored| {
+                let is_whole = read(&self.client).is_ok();
+                let state = if is_whole { BookState::Complete } else { BookState::LacksBeginning };
                 let book = live.book();
                 live.state() == state
                     && book.bids().eq(stored.bids())
@@ -143,7 +141,10 @@ fn watch_prints_the_book_of_the_query() {
 
     program.send(&names(0..1), 0..100);
 
-    let mut stored = program.site.run(0, &["query", "book", "fx:0", "--json", "--depth=10"]).json();
+    let mut stored = program
+        .site
+        .run(0, &["query", "book", "fx:0", "--json", "--depth=10", "--allow-gaps"])
+        .json();
     stored["state"] = "lacks_beginning".into();
     eventually("the stored book", SOON, || {
         let last = serde_json::from_str::<Value>(watching.stdout().lines().last()?).ok();

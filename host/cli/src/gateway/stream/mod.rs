@@ -62,8 +62,8 @@ pub(super) async fn open(
 ) -> Result<Response, Problem> {
     let mut args: WatchArgs = parameters.arguments(&WATCH, None)?;
     args.cluster.at = gateway.at.clone();
-    args.gaps.fail_on_loss = !parameters.allows_gaps();
-    let client = gateway.sessions.open(login).await?.client;
+    args.gaps.allow_gaps = parameters.allows_gaps();
+    let client = args.gaps.client(&gateway.sessions.open(login).await?.client);
     let saved = positions(&gateway.ids, parameters, request)?;
     let slot = gateway.streams.take(Duration::ZERO).await?;
     let opening = async {

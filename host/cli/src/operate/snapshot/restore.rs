@@ -190,6 +190,7 @@ async fn restore_under_lease(
     let announced = import.announce(&client, &args.directories[0].display().to_string()).await;
     announced.map_err(|error| Failure::of_client(&doing, &error))?;
     naming.define(&client).await.map_err(|error| Failure::of_client(&doing, &error))?;
+    import.restore.keep_losses(&client).await.map_err(|error| Failure::failed(&doing, error))?;
     let ticks = import.totals.iter().map(|total| total.ticks).sum();
     let bar = progress::bar(Some(ticks), progress::COUNT);
     let inside = Arc::clone(&import);

@@ -31,8 +31,9 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
 pub(super) fn warn_of_loss(manifest: &Manifest) {
     if manifest.follows_loss {
         remark!(
-            "zepto-host: warning: snapshot {} may be incomplete: its cluster had a loss on record; \
-             add the missing ticks from an earlier snapshot or their files, with --overlap skip",
+            "zepto-host: warning: snapshot {} may be incomplete: its cluster had a loss on record, \
+             which a restore records again; add the missing ticks from an earlier snapshot or \
+             their files, with --overlap skip",
             manifest.name
         );
     }

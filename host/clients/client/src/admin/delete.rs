@@ -247,7 +247,7 @@ impl Client {
         };
         let symbols = if all_symbols { scan::Symbols::All } else { symbols.clone().into() };
         let selection = Selection { table, ..Selection::of(symbols) };
-        let all = self.uncounted_scan(None, selection).await?.summaries().await?;
+        let all = self.scan_what_is_left(None, selection).await?.summaries().await?;
         let times = all.iter().flat_map(|(_, it)| [it.first_time_ns, it.last_time_ns]).flatten();
         // A range whose end is too small for nanoseconds may target stray ticks with such
         // times, so the earliest tick decides. Otherwise the latest tick decides.
@@ -278,8 +278,9 @@ impl Client {
         let has_fields = self.table_with_fields(table).await?.is_some();
         let needs_all = single.is_some() || has_fields;
         let columns = if needs_all { ColumnSet::ALL } else { ColumnSet::SEQUENCE };
-        let mut scan =
-            self.uncounted_scan(None, Selection { table, symbols, times, kinds, columns }).await?;
+        let mut scan = self
+            .scan_what_is_left(None, Selection { table, symbols, times, kinds, columns })
+            .await?;
         let (cut, view) = scan.part_of(cut)?;
         let mut deleted = Deleted::default();
         let mut ticks = 0;

@@ -49,7 +49,10 @@ impl Problem {
             let is_same = |one: &Emptied| (one.at_ms, &one.node) == (loss.at_ms, &loss.node);
             loss.ticks.is_none() && journal.shortened.iter().any(is_same)
         };
-        let (short, empty): (Vec<_>, Vec<_>) = gaps.lost.iter().partition(is_shortened);
+        // No node of this cluster has had the ticks that a restored snapshot lacked.
+        let is_inherited = |loss: &&Emptied| loss.node.is_empty() && is_shortened(loss);
+        let (inherited, own): (Vec<_>, Vec<_>) = gaps.lost.iter().partition(is_inherited);
+        let (short, empty): (Vec<_>, Vec<_>) = own.into_iter().partition(is_shortened);
         let salvage = (!journal.damage.is_empty()).then(|| {
             format!(
                 "first try the damaged files of this node with `zepto-host journal restore {}`",
@@ -86,7 +89,13 @@ impl Problem {
             ];
             problem(summary, &remedies)
         });
-        emptied.into_iter().chain(shortened).collect()
+        let restored = extent(&inherited).map(|Extent { partitions, at }| {
+            let summary = format!(
+                "{partitions} got the ticks of a snapshot that was taken after a loss, at {at}"
+            );
+            problem(summary, &["load what is missing with `zepto-host feed --overlap skip FILE`"])
+        });
+        emptied.into_iter().chain(shortened).chain(restored).collect()
     }
 }
 

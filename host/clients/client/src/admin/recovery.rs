@@ -7,7 +7,6 @@ use crate::{Client, ClientError};
 use zepto_cluster::recovery::disks::{DiskReport, DiskState};
 use zepto_core::hash::partition_of;
 use zepto_core::partitions::Partitions;
-use zepto_core::symbols::for_cluster;
 use zepto_core::text;
 
 const FORKED: &str = "decisions that the cluster lacks, as after a backup was put back or the \
@@ -32,15 +31,19 @@ impl Client {
         answer!(self.ask(Request::Deletions).await?, Response::Deletions(known) => known)
     }
 
-    /// The sorted names of the symbols whose ticks in a table are in some of 2^`bits` partitions.
+    /// The sorted names of the symbols whose ticks in a table are in some of 2^`bits` partitions,
+    /// among the `first` ones that the cluster has had. It needs no majority.
     pub async fn symbols_in(
         &self,
         table: u16,
         (partitions, bits): (&Partitions, u8),
+        first: u32,
     ) -> Result<Vec<String>, ClientError> {
-        let is_in = |id| partitions.contains(partition_of(table, id, bits));
-        let all = self.list_symbols("").await?.into_iter();
-        Ok(all.filter(|(id, _)| is_in(for_cluster(*id))).map(|it| it.1).collect())
+        let is_in = |id| id < first && partitions.contains(partition_of(table, id, bits));
+        let mut all = Vec::new();
+        self.each_symbol("", 0, None, |id, name| all.extend(is_in(id).then_some(name))).await?;
+        all.sort_unstable();
+        Ok(all)
     }
 }
 

@@ -104,7 +104,7 @@ impl Client {
                 intervals: Intervals { calendar, open: None },
                 session: SessionFilter::default(),
             }))
-        } else if let Some(table) = self.recent_table_with_fields(series.table).await? {
+        } else if let Some(table) = self.table_of_bars(series.table).await? {
             let bars = Box::pin(StoredBars::begin(self, &table, &series, times)).await?;
             Source::Rows(Box::new(RowBars {
                 client: self.clone(),
@@ -119,11 +119,19 @@ impl Client {
                 gaps.previous = self.last_price_before(&series, times.from_ns, &calendar).await?;
             }
             let bars = self.bars(series, times.from_ns..times.to_ns, calendar);
-            let bars = if fill.is_some() { bars.with_unpriced() } else { bars };
             // One bar beyond the limit gives `next_start_ns`.
             Source::Owner(Box::new(bars.limit(limit.left.saturating_add(1))))
         };
         Ok(BarReader { source, gaps, limit })
+    }
+
+    /// The definition of a table with fields. The symbols of one cut share the request.
+    async fn table_of_bars(&self, number: u16) -> Result<Option<Table>, ClientError> {
+        let ask = || self.table_with_fields(number);
+        match &self.at_cut {
+            Some(at_cut) => at_cut.with_fields.get_or_try_init(ask).await.cloned(),
+            None => ask().await,
+        }
     }
 
     /// The last price before a time that counts in a calendar.
@@ -138,6 +146,10 @@ impl Client {
                 return Ok(Some(last));
             }
             let Some(closed_ns) = calendar.last_close(last.time_ns) else { break };
+            let after = TimeRange { from_ns: closed_ns, to_ns };
+            if let Some(close) = self.closing_auction(series, calendar, after).await?.last {
+                return Ok(Some(close));
+            }
             to_ns = closed_ns;
         }
         Ok(None)
@@ -186,11 +198,6 @@ impl BarReader {
     /// After the last page: the start of the first bar beyond the limit, if there is one.
     pub fn next_start_ns(&self) -> Option<u64> {
         self.limit.next_ns
-    }
-
-    /// As [`Bars::unpriced`]. With a fill, there are none.
-    pub fn unpriced(&self) -> u64 {
-        if let Source::Owner(bars) = &self.source { bars.unpriced() } else { 0 }
     }
 
     /// For bars of quotes, as [`Quotes::has_beginning`](super::Quotes::has_beginning).

@@ -10,6 +10,7 @@ use crate::subscriber::Position;
 use crate::{Client, ClientError};
 use core::ops::RangeTo;
 use zepto_cluster::topology::mixtures::Mixture;
+use zepto_core::Kind;
 use zepto_core::limits::MIXTURES_MAX;
 use zepto_market::{Builder, Follower};
 use zepto_protocol::message::{Request, Response};
@@ -20,6 +21,7 @@ impl Client {
     ///
     /// # Errors
     /// Those of a [scan](Client::scan). Without a `kind`, also if the book would depend on it.
+    /// [`ClientError::Gap`] unless the book [is sound](super::Flaws::is_sound).
     pub async fn book(
         &self,
         series: impl Into<Series>,
@@ -68,20 +70,32 @@ impl Client {
         // The cut of many symbols would never reach the subscriber.
         let client = Self { at_cut: None, ..self.clone() };
         let moment = TimeRange { from_ns: TimeRange::NO_END, to_ns: TimeRange::NO_END };
-        let OpenBook { builder, mut scan, kind, .. } =
-            client.open_book(series, KindSet::NONE, moment, chosen).await?;
+        let strict = Self { allows_gaps: false, ..client.clone() };
+        let (opened, lacks_ticks) =
+            match strict.open_book(series, KindSet::NONE, moment, chosen).await {
+                // A live book has a state that says so.
+                Err(ClientError::Gap(_)) => (
+                    client.allowing_gaps().open_book(series, KindSet::NONE, moment, chosen).await?,
+                    true,
+                ),
+                opened => (opened?, false),
+            };
+        let OpenBook { builder, mut scan, kind, mixed_ns } = opened;
         let (cut, _) = scan.part_of(None)?;
         let reached = cut.ends.first().map_or(0, |end| end.sequence);
         let awaited = if kind == chosen { KindSet::NONE } else { BookKind::changes(chosen) };
         if cut.index < index || reached < end {
             return Ok(None);
         }
-        let follower = match build(&mut scan, builder, usize::MAX).await {
+        let follower = match build(&mut scan, builder.mixed_from(mixed_ns), usize::MAX).await {
             Ok(builder) => Follower::after(builder),
             Err(MarketError::Book(why)) => Err(why),
             Err(MarketError::Client(error)) => return Err(error),
         };
-        Ok(Some(StoredBook { name: series.symbol.clone(), follower, end: reached, awaited }))
+        // The next clear may begin a book that is whole.
+        let awaited = if lacks_ticks { awaited.union(KindSet::of(Kind::CLEAR)) } else { awaited };
+        let name = series.symbol.clone();
+        Ok(Some(StoredBook { name, follower, end: reached, awaited, lacks_ticks }))
     }
 
     async fn read_book(
@@ -96,10 +110,12 @@ impl Client {
         let OpenBook { builder, mut scan, mixed_ns, .. } =
             self.open_book(series, KindSet::NONE, moment, kind).await?;
         let builder = build(&mut scan, builder.mixed_from(mixed_ns), most).await?;
-        Ok((builder.end(times.last_ns().unwrap_or(0), &mut |_| ())?, scan))
+        let book = builder.end(times.last_ns().unwrap_or(0), &mut |_| ())?;
+        super::check_sound(book.flaws(), self.allows_gaps)?;
+        Ok((book, scan))
     }
 
-    /// Has the cluster keep the books that a feed has mixed, so that queries warn of them.
+    /// Has the cluster keep the books that a feed has mixed, so that queries refuse them.
     ///
     /// # Errors
     /// The control log has not kept them.

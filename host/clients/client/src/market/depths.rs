@@ -61,6 +61,7 @@ pub struct Depths {
     sampler: Sampler,
     limit: Limit,
     failure: Option<MarketError>,
+    allows_gaps: bool,
 }
 
 impl Client {
@@ -89,7 +90,13 @@ impl Client {
             has_all: false,
             flaws: Flaws::default(),
         };
-        Ok(Depths { scan, sampler, limit: Limit::new(limit), failure: None })
+        Ok(Depths {
+            scan,
+            sampler,
+            limit: Limit::new(limit),
+            failure: None,
+            allows_gaps: self.allows_gaps,
+        })
     }
 }
 
@@ -111,6 +118,8 @@ impl Depths {
             self.sampler.ticks.extend(block.iter().flat_map(|it| it.ticks()).map(|(_, tick)| tick));
         }
         let page = self.sampler.page().map_err(MarketError::from);
+        let page =
+            page.and_then(|it| super::check_sound(self.flaws(), self.allows_gaps).map(|()| it));
         let page = page.inspect_err(|error| self.failure = Some(error.clone()))?;
         Ok(Some(self.limit.apply(page, |depth| depth.time_ns)))
     }

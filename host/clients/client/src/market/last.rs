@@ -49,6 +49,25 @@ impl Client {
                 return Ok(found);
             }
         }
+        match self.search_last(selection.clone(), count, &passes).await {
+            Err(ClientError::Gap(_)) => {}
+            found => return found,
+        }
+        // The search looks at all times, but a loss before the ticks that it finds does no harm.
+        let found = self.allowing_gaps().search_last(selection.clone(), count, &passes).await?;
+        let first = found.first().filter(|_| found.len() == count);
+        let from_ns = first.map_or(times.from_ns, |tick| tick.event_time_ns);
+        self.scan(Selection { times: TimeRange { from_ns, ..times }, ..selection }).await?;
+        Ok(found)
+    }
+
+    /// Finds the start of the last ticks by counting, and reads from there.
+    async fn search_last(
+        &self,
+        selection: Selection,
+        count: usize,
+        passes: &impl Fn(&Tick) -> bool,
+    ) -> Result<Vec<Tick>, ClientError> {
         let mut extent = Extent::of(self, None, selection).await?;
         let Some(span) = extent.spans.first() else { return Ok(Vec::new()) };
         let id = span.id;

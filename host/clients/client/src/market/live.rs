@@ -22,8 +22,11 @@ const KEPT_TICKS_MAX: usize = 1 << 20;
 pub enum BookState {
     /// It is the book of all ticks so far.
     Complete,
-    /// It is the book of all ticks so far, but these [lack its beginning](Book::has_beginning).
+    /// It is the book of all ticks so far, but these [lack its beginning](Book::has_beginning), or
+    /// later changes.
     LacksBeginning,
+    /// It has the prices of two sources that do not fit together.
+    Mixed,
     /// It may be wrong, after a deletion, a gap or a tick from the past, and is being read again.
     Rebuilding,
     /// The subscriber is interrupted, so the book may lack the newest ticks.
@@ -38,6 +41,7 @@ impl BookState {
         match self {
             Self::Complete => "complete",
             Self::LacksBeginning => "lacks_beginning",
+            Self::Mixed => "mixed",
             Self::Rebuilding => "rebuilding",
             Self::Interrupted => "interrupted",
             Self::Invalid(_) => "invalid",
@@ -54,6 +58,8 @@ pub(crate) struct StoredBook {
     pub end: u64,
     /// The kinds of the chosen kind of book, if the symbol has none yet. Another book stands in.
     pub awaited: KindSet,
+    /// Whether the cluster may have lost some of its ticks.
+    pub lacks_ticks: bool,
 }
 
 #[derive(Debug)]
@@ -75,6 +81,7 @@ pub struct LiveBook {
     /// The follower has had the ticks below this sequence.
     next: u64,
     awaited: KindSet,
+    lacks_ticks: bool,
     phase: Phase,
     pub(crate) is_interrupted: bool,
 }
@@ -88,6 +95,7 @@ impl LiveBook {
             follower: Follower::default(),
             next: 0,
             awaited: KindSet::NONE,
+            lacks_ticks: false,
             phase: Phase::Stale,
             is_interrupted,
         }
@@ -116,8 +124,12 @@ impl LiveBook {
             Phase::Stale | Phase::Reading(_) => BookState::Rebuilding,
             Phase::Invalid(why) => BookState::Invalid(why),
             Phase::Current if self.is_interrupted => BookState::Interrupted,
-            Phase::Current if self.book().has_beginning() => BookState::Complete,
-            Phase::Current => BookState::LacksBeginning,
+            Phase::Current if self.lacks_ticks => BookState::LacksBeginning,
+            Phase::Current => match self.book().flaws() {
+                flaws if flaws.is_sound() => BookState::Complete,
+                flaws if flaws.has_beginning() => BookState::Mixed,
+                _ => BookState::LacksBeginning,
+            },
         }
     }
 
@@ -172,6 +184,7 @@ impl LiveBook {
         self.name = stored.name;
         self.next = stored.end;
         self.awaited = stored.awaited;
+        self.lacks_ticks = stored.lacks_ticks;
         self.add(&kept);
         true
     }
@@ -197,6 +210,7 @@ mod tests {
         StoredBook {
             name: "A".into(),
             follower: Follower::after(builder),
+            lacks_ticks: false,
             end,
             awaited: KindSet::NONE,
         }

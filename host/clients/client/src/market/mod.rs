@@ -81,3 +81,13 @@ pub enum MarketError {
     #[error(transparent)]
     Book(#[from] BookError),
 }
+
+/// Refuses the answer of a book with these flaws, unless its reader allows gaps.
+fn check_sound(mut flaws: Flaws, allows_gaps: bool) -> Result<(), MarketError> {
+    if allows_gaps || flaws.is_sound() {
+        return Ok(());
+    }
+    flaws.crossed_ns = None;
+    let why = flaws.warnings(zepto_core::text::time);
+    Err(ClientError::Gap(why.join("; ")).into())
+}

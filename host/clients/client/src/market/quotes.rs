@@ -114,6 +114,7 @@ pub(super) struct Changes {
     /// The quote just before the range. Final only after a non-empty page or the last page.
     pub before: Option<Quote>,
     pub flaws: Flaws,
+    allows_gaps: bool,
 }
 
 impl Changes {
@@ -133,11 +134,12 @@ impl Changes {
             last: Quote::default(),
             before: None,
             flaws: Flaws::default(),
+            allows_gaps: client.allows_gaps,
         })
     }
 
     pub async fn next_page(&mut self) -> Result<Option<Vec<Quote>>, MarketError> {
-        let Self { scan, times, builder: state, last, before, flaws } = self;
+        let Self { scan, times, builder: state, last, before, flaws, allows_gaps } = self;
         let Some(builder) = state.as_mut().map_err(|error| error.clone())? else { return Ok(None) };
         let block = scan.next_block().await?;
         let mut page = Vec::new();
@@ -168,6 +170,10 @@ impl Changes {
             }
         };
         added.inspect_err(|error| *state = Err((*error).into()))?;
+        // Before the range, a snapshot may still mend the book.
+        if !page.is_empty() || block.is_none() {
+            super::check_sound(*flaws, *allows_gaps).inspect_err(|it| *state = Err(it.clone()))?;
+        }
         Ok(Some(page))
     }
 }

@@ -27,6 +27,7 @@ pub struct Trades {
     venue: Option<Venue>,
     /// As [`Flaws::mixed_ns`].
     mixed_ns: Option<u64>,
+    allows_gaps: bool,
     limit: Limit,
     /// Where the range or the limit ends the trades.
     rest: Option<Bookmark>,
@@ -72,6 +73,7 @@ impl Client {
         };
         Ok(Trades {
             mixed_ns,
+            allows_gaps: self.allows_gaps,
             scan,
             join,
             venue: self.counting.venue,
@@ -93,6 +95,8 @@ impl Trades {
             return end.clone().map(|()| None);
         }
         let page = self.read().await;
+        let page =
+            page.and_then(|it| super::check_sound(self.flaws(), self.allows_gaps).map(|()| it));
         let mut page = page.inspect_err(|error| self.end = Some(Err(error.clone())))?;
         let beyond = usize::try_from(self.limit.left).ok().and_then(|at| page.trades.get(at));
         self.rest = beyond.map(Bookmark::before).or(self.rest);

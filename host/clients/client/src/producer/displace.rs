@@ -40,6 +40,7 @@ impl Blocking<'_> {
         let lanes = Connector::new(client.clone(), LANE_SLOTS, Durability::Replicated);
         let producer = Producer::new(feed, Arc::clone(&client.inner.views), lanes);
         let mut own = TickProducer::new(producer, client.clone(), Real::new());
+        own.waive_last_flush();
         // Counted rounds do not expire while this process is suspended.
         for _ in 0..STALLED_AFTER.max(client.timeout).as_millis() / REQUEST_EVERY.as_millis() {
             self.check()?;

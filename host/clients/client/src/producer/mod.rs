@@ -27,6 +27,7 @@
 //! deadlines.
 
 mod account;
+mod closing;
 pub(crate) mod connect;
 mod displace;
 pub(crate) mod durability;
@@ -51,6 +52,7 @@ pub(crate) mod waiting;
 mod window;
 
 pub use account::Account;
+pub use closing::{CLOSE_WITHIN, Unstored};
 pub use refused::Refused;
 #[doc(hidden)]
 pub use rows::RowAccount;

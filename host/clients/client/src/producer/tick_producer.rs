@@ -2,6 +2,7 @@
 
 use crate::ClientError;
 use crate::client::Client;
+use crate::producer::closing::Closing;
 use crate::producer::connect::Connector;
 use crate::producer::waiting::Waiting;
 use crate::producer::{Account, IngestError, Observer, Outcome, Producer, Refused};
@@ -49,28 +50,22 @@ impl Default for ProducerOptions {
     }
 }
 
-/// An idempotent producer, for one thread at a time. Dropping it abandons unsettled ticks.
-/// Without such ticks, it frees its places in the nodes at once, and otherwise after ten minutes.
+/// An idempotent producer, for one thread at a time. Dropping it flushes, as [`Self::close`] does.
+/// Without unsettled ticks, it frees its places in the nodes at once, and otherwise after ten
+/// minutes.
 pub struct TickProducer {
     pub(crate) producer: Producer<Connector>,
     client: Client,
     pub(crate) waiting: Waiting,
     /// The producer's number of polls when it was last busy.
     busy_at: Option<u64>,
-}
-
-impl Drop for TickProducer {
-    fn drop(&mut self) {
-        // A panic may have left the windows half changed.
-        if !std::thread::panicking() {
-            self.producer.close();
-        }
-    }
+    pub(super) closing: Closing,
 }
 
 impl TickProducer {
     pub(crate) fn new(producer: Producer<Connector>, client: Client, env: Real) -> Self {
-        let mut ticks = Self { producer, client, waiting: Waiting::new(env), busy_at: None };
+        let (waiting, closing) = (Waiting::new(env), Closing::default());
+        let mut ticks = Self { producer, client, waiting, busy_at: None, closing };
         ticks.producer.know_symbols(ticks.client.symbols());
         ticks
     }
@@ -316,7 +311,9 @@ impl TickProducer {
     /// deadline: see [`Account::is_final`].
     pub fn flush(&mut self, within: Duration) -> Account {
         self.waiting.until(&mut self.producer, within, |producer| producer.is_final());
-        self.producer.account()
+        let account = self.producer.account();
+        self.closing.refused_at_flush = account.refused_total();
+        account
     }
 
     /// Publishes all ticks, and sleeps until any tick is acknowledged or refused, at most for this

@@ -9,7 +9,7 @@ use core::ops::RangeBounds;
 use zepto_core::limits::BARS_MAX;
 use zepto_store::query as stored;
 
-/// Reads the bars that have prices, in order. It holds one page at a time.
+/// Reads the bars that have prices or volume, in order. It holds one page at a time.
 #[derive(Clone, Debug)]
 pub struct Bars {
     selection: Selection,
@@ -52,18 +52,6 @@ impl Bars {
         self
     }
 
-    /// Also gives the bars that have only volume.
-    pub(crate) fn with_unpriced(mut self) -> Self {
-        self.merge.keeps_unpriced = true;
-        self
-    }
-
-    /// The intervals so far that have volume but no bar, because sale conditions keep all their
-    /// trades from setting prices.
-    pub fn unpriced(&self) -> u64 {
-        self.merge.unpriced
-    }
-
     /// After the last page: the start of the first bar beyond the limit, if there is one.
     pub fn next_start_ns(&self) -> Option<u64> {
         if let Then::End { next_ns } = self.then { next_ns } else { None }
@@ -76,10 +64,13 @@ impl Bars {
         let of = &mut self.selection;
         let merge = &mut self.merge;
         of.range.from_ns = from_ns;
-        let stored::Bars { bars, next_start_ns: next_ns } =
+        let stored::Bars { mut bars, next_start_ns: next_ns } =
             of.bars(merge.calendar.unit_ns(), merge.limit()).await?;
         if next_ns.is_some_and(|next_ns| next_ns <= from_ns) {
             return Err(mismatch());
+        }
+        if merge.calendar.has_session() {
+            Box::pin(of.add_auctions(&merge.calendar, &mut bars, next_ns)).await?;
         }
         let next_ns = next_ns.and_then(|next_ns| merge.calendar.first_counted(next_ns));
         let page = merge.add(bars, next_ns.filter(|next_ns| of.range.contains(*next_ns)));
@@ -105,9 +96,6 @@ struct Merge {
     left: u64,
     /// The last bar, if the next page may add to it.
     open: Option<Bar>,
-    keeps_unpriced: bool,
-    /// The bars that were left out although they have volume.
-    unpriced: u64,
 }
 
 /// Complete bars, and what follows them.
@@ -127,7 +115,7 @@ enum Then {
 
 impl Merge {
     fn new(calendar: Calendar, limit: u64) -> Self {
-        Self { calendar, left: limit, open: None, keeps_unpriced: false, unpriced: 0 }
+        Self { calendar, left: limit, open: None }
     }
 
     /// The number of bars to ask the owner for.
@@ -150,11 +138,7 @@ impl Merge {
         });
         let next_start_ns = next_ns.map(|next_ns| self.calendar.start_of(next_ns));
         self.open = merged.pop_if(|last| Some(last.start_ns) == next_start_ns);
-        merged.retain(|Bar { aggregate, .. }| {
-            let is_unpriced = aggregate.first.is_none() && aggregate.size > 0;
-            self.unpriced += u64::from(is_unpriced && !self.keeps_unpriced);
-            aggregate.first.is_some() || is_unpriced && self.keeps_unpriced
-        });
+        merged.retain(|Bar { aggregate, .. }| aggregate.first.is_some() || aggregate.size > 0);
         let wanted = usize::try_from(self.left).unwrap_or(usize::MAX).min(merged.len());
         let beyond = merged.get(wanted).map(|bar| bar.start_ns);
         merged.truncate(wanted);

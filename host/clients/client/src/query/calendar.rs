@@ -35,6 +35,9 @@ pub enum CalendarError {
     /// The text is no [`Session`].
     #[error("a session is two different times of the day, such as 09:30-16:00 or 17:00-16:00")]
     Session,
+    /// The ranges of a [`Session`] overlap, or are too many.
+    #[error("a session has up to eight ranges that do not overlap: 09:30-11:30,13:00-15:00")]
+    Ranges,
 }
 
 /// The length of a bar. It parses from a duration such as `500ms` or `5m`, from `1d` and from `1w`.
@@ -146,7 +149,7 @@ impl Calendar {
     pub fn during(self, session: Session) -> Self {
         // A session begins or ends with a change of the clocks that skips its time.
         let changes_ns = changes(&self.zone).map(|it| it.timestamp().as_nanosecond() as u64);
-        let bounds_ns = session.bounds_ns().into_iter().chain([DAY_NS]).chain(changes_ns);
+        let bounds_ns = session.bounds_ns().chain([DAY_NS]).chain(changes_ns);
         let unit_ns = bounds_ns.fold(self.unit_ns.get(), greatest_common_divisor);
         let unit_ns = NonZeroU64::new(unit_ns).unwrap_or(NonZeroU64::MIN);
         Self { session: Some(session), unit_ns, ..self }

@@ -76,9 +76,7 @@ impl Client {
     /// [`Client::last`] itself. Blocks for at most 50 ms. Returns `None` without an answer, as on
     /// the first query about a symbol or to a node.
     pub fn try_last(&self, series: Series, range: impl RangeBounds<u64>) -> Option<Option<Tick>> {
-        let is_plain = self.at_cut.is_none()
-            && self.gap_notes.is_none()
-            && self.counting == Counting::default();
+        let is_plain = self.at_cut.is_none() && self.counting == Counting::default();
         let id = self.cached_id(&series.symbol).filter(|_| is_plain)?;
         super::check_table(series.table).ok()?;
         let view = self.inner.views.load();

@@ -7,15 +7,12 @@ use crate::connection::ask::answer;
 use crate::message::{Gaps, Request, Response};
 use crate::{Client, ClientError};
 use core::time::Duration;
-use std::sync::{Arc, Mutex};
-use zepto_core::lock::Lock;
-use zepto_protocol::message::GapsAround;
 
 /// Polling interval while an automatic restore runs.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
 /// Finds out whether the answers between [`Client::check_gaps`] and [`GapCheck::end`] may lack
-/// ticks.
+/// ticks. Only a client that [allows gaps](Client::allowing_gaps) gets such answers.
 #[derive(Clone, Debug)]
 pub struct GapCheck {
     client: Client,
@@ -29,102 +26,15 @@ impl GapCheck {
     /// What the answers may lack because partitions came back empty meanwhile, or that the check
     /// has failed. `None` if a gap was [`known`](Self::known) anyway.
     pub async fn end(&self) -> Option<String> {
-        self.try_end().await.unwrap_or_else(|failed| Some(failed.to_string()))
-    }
-
-    /// As [`Self::end`], but a failed check is an error.
-    #[doc(hidden)]
-    pub async fn try_end(&self) -> Result<Option<String>, FailedCheck> {
         if self.known.is_some() {
-            return Ok(None);
+            return None;
         }
-        let after = self.client.known_gaps(self.series.as_ref()).await?;
-        Ok(self.end_with(&after).await)
-    }
-
-    async fn end_with(&self, after: &Gaps) -> Option<String> {
-        let gap = self.client.explain_gaps(after).await;
-        gap.or_else(|| Problem::between(&self.before, after)).map(|gap| gap.text)
-    }
-}
-
-/// It is unknown whether an answer lacks ticks.
-#[derive(Debug, thiserror::Error)]
-#[error("the check for lost ticks failed: {0}")]
-pub struct FailedCheck(#[from] ClientError);
-
-/// The gaps around the reads of one series. Bundles bring them along, so that a small read and its
-/// check take one round trip.
-#[derive(Debug)]
-pub(crate) struct GapNotes {
-    series: Series,
-    seen: Mutex<Seen>,
-}
-
-#[derive(Clone, Debug, Default)]
-struct Seen {
-    /// Before the first query or cut.
-    before: Option<Gaps>,
-    /// After the last one. Later pages of a cut need no check: they fail if its ticks are gone.
-    after: Option<Gaps>,
-}
-
-impl GapNotes {
-    pub fn note(&self, GapsAround { before, after }: GapsAround) {
-        let mut seen = self.seen.locked();
-        seen.before.get_or_insert(before);
-        seen.after = Some(after);
-    }
-}
-
-impl Client {
-    /// The same client for one call about a series. Instead of a [`GapCheck`] around the call, ask
-    /// for [`Client::noted_gap`] after it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn noting_gaps(&self, series: Series) -> Self {
-        let notes = GapNotes { series, seen: Mutex::default() };
-        Self { gap_notes: Some(Arc::new(notes)), ..self.clone() }
-    }
-
-    /// What the answers of a client that [notes gaps](Client::noting_gaps) may lack. After a call
-    /// without an answer, it tells only what was known before that call.
-    #[doc(hidden)]
-    pub async fn noted_gap(&self, has_answer: bool) -> Result<Option<String>, FailedCheck> {
-        let Some(GapNotes { series, seen }) = self.gap_notes.as_deref() else { return Ok(None) };
-        let Seen { before, after } = seen.locked().clone();
-        let check = match before {
-            Some(before) => self.check_from(Some(series), before).await,
-            None if !has_answer => return Ok(None),
-            None => return Ok(self.check_gaps(Some(series)).await?.known),
+        let after = match self.client.known_gaps(self.series.as_ref()).await {
+            Ok(after) => after,
+            Err(error) => return Some(format!("the check for lost ticks failed: {error}")),
         };
-        match after {
-            _ if check.known.is_some() || !has_answer => Ok(check.known),
-            Some(after) => Ok(check.end_with(&after).await),
-            None => check.try_end().await,
-        }
-    }
-
-    pub(crate) fn gap_notes_of(&self, table: u16, symbol: &str) -> Option<&GapNotes> {
-        self.gap_notes
-            .as_deref()
-            .filter(|it| it.series.table == table && it.series.symbol == symbol)
-    }
-
-    /// Precedes a query or a cut that is not in a bundle.
-    pub(crate) async fn note_lone_read(&self) -> Result<(), ClientError> {
-        let Some(GapNotes { series, seen }) = self.gap_notes.as_deref() else { return Ok(()) };
-        if seen.locked().before.is_none() {
-            let before = self.known_gaps(Some(series)).await?;
-            seen.locked().before.get_or_insert(before);
-        }
-        seen.locked().after = None;
-        Ok(())
-    }
-
-    async fn check_from(&self, series: Option<&Series>, before: Gaps) -> GapCheck {
-        let known = self.explain_gaps(&before).await.map(|gap| gap.text);
-        GapCheck { client: self.clone(), series: series.cloned(), before, known }
+        let gap = self.client.explain_gaps(&after).await;
+        gap.or_else(|| Problem::between(&self.before, &after)).map(|gap| gap.text)
     }
 }
 
@@ -132,7 +42,8 @@ impl Client {
     /// Begins a check for answers about one series, or about any.
     pub async fn check_gaps(&self, series: Option<&Series>) -> Result<GapCheck, ClientError> {
         let before = self.known_gaps(series).await?;
-        Ok(self.check_from(series, before).await)
+        let known = self.explain_gaps(&before).await.map(|gap| gap.text);
+        Ok(GapCheck { client: self.clone(), series: series.cloned(), before, known })
     }
 
     /// The acknowledged ticks that answers about a symbol of a table may lack, or answers about all

@@ -4,6 +4,7 @@
 //! A query names a [`Series`], or just its symbol, and a range of event times: `from..to`, `from..`
 //! or `..`.
 
+mod auction;
 mod bars;
 mod calendar;
 mod direct;
@@ -17,9 +18,7 @@ pub use bars::Bars;
 pub use calendar::{BarLength, Calendar, CalendarError, Period};
 pub(crate) use direct::DirectConnections;
 #[doc(hidden)]
-pub use gaps::FailedCheck;
 pub use gaps::GapCheck;
-pub(crate) use gaps::GapNotes;
 pub use pages::{TickPage, Ticks};
 pub use session::Session;
 pub(crate) use session::SessionFilter;
@@ -162,8 +161,7 @@ impl Selection {
             return Err(impossible(NO_VENUES.into()));
         }
         let ask = self.question(of);
-        let answer =
-            client.query(Query { ask, partial: client.is_partial }, client.timeout).await?;
+        let answer = client.query(client.query_of(ask), client.timeout).await?;
         match answer.body {
             AnswerBody::Series(part) => part.ok_or(ClientError::Missing(answer.missing)),
             AnswerBody::Summaries(_) => Err(mismatch()),
@@ -285,13 +283,17 @@ impl Client {
 
     /// The summaries of all symbols in one answer.
     pub(crate) async fn summaries_at_once(&self) -> Result<Summaries, ClientError> {
-        let query = Query { ask: QueryKind::Summary, partial: self.is_partial };
+        let query = self.query_of(QueryKind::Summary);
         match self.query(query, self.timeout).await? {
             Answer { body: AnswerBody::Summaries(rows), missing } => {
                 Ok(Summaries { rows, missing })
             }
             Answer { body: AnswerBody::Series(_), .. } => Err(mismatch()),
         }
+    }
+
+    fn query_of(&self, ask: QueryKind) -> Query {
+        Query { ask, partial: self.is_partial, allows_gaps: self.allows_gaps }
     }
 
     /// Sends a raw query message. The typed query methods are built on this one.

@@ -4,12 +4,11 @@
 //! and the client learns the id. The id only chooses the member: the query still has the name, so
 //! a wrong one costs a hop and nothing else.
 
-use crate::connection::ask::{LOG_TRY, answer, has_time_for_another};
+use crate::connection::ask::{LOG_TRY, answer};
 use crate::message::{Answer, AnswerBody, Query, QueryKind, Request, Response};
-use crate::{Client, ClientError, Refusal};
+use crate::{Client, ClientError};
 use tokio::time::Instant;
 use zepto_core::slot;
-use zepto_protocol::message::{Bundle, BundleAnswer, BundledAnswers, BundledReads};
 
 /// The series of a query.
 #[derive(Clone, Copy)]
@@ -25,19 +24,11 @@ impl Client {
         let until = Instant::now() + self.timeout;
         let (table, symbol) = match &query.ask {
             QueryKind::Series { table, symbol, .. } if self.given.is_none() => (*table, symbol),
-            _ => {
-                self.note_lone_read().await?;
-                return answer_of(self.ask(Request::Query(query)).await?);
-            }
+            _ => return answer_of(self.ask(Request::Query(query)).await?),
         };
         let series = Named { table, symbol };
-        let mut answer = match self.query_with_gaps(series, &query, until).await? {
-            Some(answer) => answer,
-            None => {
-                self.note_lone_read().await?;
-                answer_of(self.ask_about(series, &Request::Query(query.clone()), until).await?)?
-            }
-        };
+        let request = Request::Query(query.clone());
+        let mut answer = answer_of(self.ask_about(series, &request, until).await?)?;
         if let AnswerBody::Series(Some(part)) = &mut answer.body
             && self.cached_id(symbol).is_none()
         {
@@ -51,32 +42,6 @@ impl Client {
             }
         }
         Ok(answer)
-    }
-
-    /// Sends a query in a bundle with the gaps of its series, if the client notes these. `None` if
-    /// the query has to go alone.
-    async fn query_with_gaps(
-        &self,
-        series: Named<'_>,
-        query: &Query,
-        until: Instant,
-    ) -> Result<Option<Answer>, ClientError> {
-        let Named { table, symbol } = series;
-        let Some(notes) = self.gap_notes_of(table, symbol) else { return Ok(None) };
-        let reads = BundledReads::Query(query.clone());
-        let bundle = Bundle { table, symbol: symbol.to_owned(), with_gaps: true, reads };
-        let asked = self.ask_about(series, &Request::Bundle(Box::new(bundle)), until).await;
-        match asked.and_then(|response| answer!(response, Response::Bundle(all) => *all)) {
-            Ok(BundleAnswer { gaps: Some(gaps), reads: BundledAnswers::Query(answer) }) => {
-                notes.note(gaps);
-                Ok(Some(answer))
-            }
-            Ok(_) => Err(super::mismatch()),
-            // A gap may be the reason why a symbol is unknown.
-            Err(ClientError::Refused { reason: Refusal::UnknownSymbol, .. }) => Ok(None),
-            Err(ClientError::Unknown(_)) if has_time_for_another(until) => Ok(None),
-            Err(error) => Err(error),
-        }
     }
 
     async fn ask_about(

@@ -8,7 +8,7 @@ use crate::tables::{FieldType, Table};
 use crate::{Client, ClientError};
 
 const PRICES: [&str; 4] = ["open", "high", "low", "close"];
-const VOLUME: &str = "volume";
+const VOLUMES: [&str; 2] = ["volume", "vol"];
 /// Units of a bar's prices and volume in 1.
 const UNITS: f64 = 1e9;
 /// Rounding to these units moves a smaller float by more than a basis point.
@@ -20,7 +20,7 @@ pub(crate) struct StoredBar {
     pub time_ns: u64,
     /// In the order of [`PRICES`].
     prices: [Option<i64>; 4],
-    volume: u128,
+    volume: Option<u128>,
 }
 
 impl StoredBar {
@@ -36,14 +36,15 @@ impl StoredBar {
     /// Adds it to the sums of the bars before it.
     pub fn add_to(&self, sums: &mut Aggregate) {
         let [open, high, low, _] = self.prices;
+        let has_volume = self.volume.is_some() || sums.count > 0 && sums.volume().is_some();
         sums.count += 1;
-        sums.size = sums.size.saturating_add(self.volume);
+        sums.size = sums.size.saturating_add(self.volume.unwrap_or(0));
         sums.first = sums.first.or(self.edge(open));
         sums.last = self.close().or(sums.last);
         sums.high = sums.high.max(high);
         sums.low = sums.low.into_iter().chain(low).min();
         // Bars do not tell the prices of their volume. With a carry, the sums have no vwap.
-        sums.notional_carry = 1;
+        sums.notional_carry = i64::from(sums.size > 0 || !has_volume);
     }
 }
 
@@ -78,7 +79,8 @@ impl StoredBars {
         }
         let all = Selection { table: table.number, times, ..Selection::of(&*series.symbol) };
         let rows = RowScan::new(client.scan(all.of_rows()).await?, table.clone());
-        Ok(Self { rows, prices, volume: table.fields.index_of(VOLUME) })
+        let volume = VOLUMES.into_iter().find_map(|name| table.fields.index_of(name));
+        Ok(Self { rows, prices, volume })
     }
 
     /// The next bars; `None` after the last ones.
@@ -93,11 +95,7 @@ impl StoredBars {
             *price = self.units(block, row, index)?;
         }
         let volume = self.volume.map(|index| self.units(block, row, index)).transpose()?;
-        Ok(StoredBar {
-            time_ns: block.times_ns[row],
-            prices,
-            volume: volume.flatten().unwrap_or(0),
-        })
+        Ok(StoredBar { time_ns: block.times_ns[row], prices, volume: volume.flatten() })
     }
 
     /// A value in the units of bars.

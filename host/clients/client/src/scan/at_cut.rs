@@ -42,6 +42,8 @@ pub(crate) struct AtCut {
     /// The latest question first.
     asked: Mutex<VecDeque<Asked>>,
     notes: OnceCell<BookNotes>,
+    /// The definition of the table, if it has fields.
+    pub(crate) with_fields: OnceCell<Option<crate::tables::Table>>,
 }
 
 /// A question that other symbols may get, too.
@@ -116,6 +118,7 @@ impl AtCut {
             ready: pages.ready,
             asked: Mutex::default(),
             notes: OnceCell::new_with(notes),
+            with_fields: OnceCell::new(),
         }
     }
 
@@ -149,7 +152,7 @@ impl AtCut {
         let needed =
             BTreeSet::from_iter(ids.iter().map(|it| owners.view.partition(self.table, *it)));
         let ends = needed.into_iter().filter_map(|partition| self.cut.end_of(partition)).collect();
-        let cut = Cut { ends, ..*self.cut };
+        let cut = Cut { ends, lost: self.cut.lost.clone(), ..*self.cut };
         let mut pages = Pages::begin(owners, Some(&cut), question, Some(ids)).await?;
         pages.ready = Arc::clone(&self.ready);
         Ok(pages)

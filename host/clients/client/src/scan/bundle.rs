@@ -13,9 +13,7 @@ use crate::{Client, ClientError};
 use core::time::Duration;
 use std::sync::Arc;
 use zepto_core::limits::BUNDLE_ROWS_MAX;
-use zepto_protocol::message::{
-    BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, Questions, SeriesAtCut,
-};
+use zepto_protocol::message::{BookNotes, Bundle, Questions, SeriesAtCut};
 use zepto_store::reading::{Page, Part, Question, Step, Wanted};
 
 /// The time for a bundle. A tenth of the client's timeout applies if that is shorter.
@@ -79,30 +77,22 @@ impl Client {
             return Ok(None);
         };
         let [name] = &names[..] else { return Ok(None) };
-        let id = match self.known_ids(names).await {
-            Ok(ids) => ids[0],
-            // A gap may be the reason why a symbol is unknown.
-            Err(error @ ClientError::Refused { .. }) => {
-                return self.note_lone_read().await.and(Err(error));
-            }
-            Err(error) => return Err(error),
-        };
+        let id = self.known_ids(names).await?[0];
         let owners = Owners::of(&Self { is_partial: false, ..self.clone() }).await?;
         let partition = owners.view.partition(table, id);
         let Some(owner) = self.inner.connected_owner(&owners.view, partition) else {
             return Ok(None);
         };
-        let gap_notes = self.gap_notes_of(table, name);
         let request = Request::Bundle(Box::new(Bundle {
             table,
             symbol: name.clone(),
-            with_gaps: gap_notes.is_some(),
-            reads: BundledReads::AtCut(ahead.clone()),
+            allows_gaps: self.allows_gaps,
+            questions: ahead.clone(),
         }));
         let within = ANSWER_WITHIN.min(self.timeout / 10);
         let asked = self.inner.ask_one(&owner.address, &request, within, false).await;
-        let BundleAnswer { gaps, reads } =
-            match asked.and_then(|response| answer!(response, Response::Bundle(all) => *all)) {
+        let read =
+            match asked.and_then(|response| answer!(response, Response::Bundle(read) => read)) {
                 Ok(all) => all,
                 Err(error @ ClientError::Denied(_)) => return Err(error),
                 Err(error) => {
@@ -110,15 +100,10 @@ impl Client {
                     return Ok(None);
                 }
             };
-        let BundledAnswers::AtCut(Some(SeriesAtCut { symbol, index, end, pages, notes })) = reads
-        else {
-            return Ok(None);
-        };
+        let Some(read) = read else { return Ok(None) };
+        let SeriesAtCut { symbol, index, end, pages, notes } = *read;
         if (symbol, end.partition) != (id, partition) {
             return Ok(None);
-        }
-        if let Some((gap_notes, gaps)) = gap_notes.zip(gaps) {
-            gap_notes.note(gaps);
         }
         let whole = |(question, answer)| match answer {
             ReadAnswer::Step(Ok(page)) if page.done == 1 => Some((question, *page)),
@@ -127,7 +112,9 @@ impl Client {
         let follow_up = ahead.follow_up(&pages);
         let answers =
             ahead.first.into_iter().chain(follow_up).zip(pages).filter_map(whole).collect();
-        let cut = Cut { cluster: owners.view.placement().cluster, index, ends: vec![end] };
+        // A bundle does not tell, so the owner judges every later question.
+        let lost = [partition].into_iter().collect();
+        let cut = Cut { cluster: owners.view.placement().cluster, index, ends: vec![end], lost };
         let mut pages = Pages::begin(owners, Some(&cut), question, Some(&[id])).await?;
         pages.ready = Arc::new(Ready { symbol, answers });
         Ok(Some(Opened { pages, notes }))

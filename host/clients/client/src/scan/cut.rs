@@ -32,6 +32,9 @@ pub struct Cut {
     pub index: u64,
     /// The ends, in order of partition.
     pub ends: Vec<End>,
+    /// The partitions that may have lost ticks. A scan asks their owners even if they are empty.
+    #[serde(default)]
+    pub lost: Partitions,
 }
 
 impl Cut {
@@ -113,9 +116,11 @@ impl Owners {
         let until = Instant::now() + self.client.timeout;
         let mut ends = BTreeMap::new();
         let mut index = u64::MAX;
+        let mut lost = Partitions::default();
         let mut rounds = 0;
         let is_partial = self.client.is_partial;
-        let request = |partitions| ReadRequest::Ends { partitions, is_partial };
+        let allows_gaps = self.client.allows_gaps;
+        let request = |partitions| ReadRequest::Ends { partitions, is_partial, allows_gaps };
         let failures = loop {
             let mut failures: BTreeMap<String, Failed> = BTreeMap::new();
             let mut running: BTreeMap<NodeId, &Member> = BTreeMap::new();
@@ -131,7 +136,8 @@ impl Owners {
             let asked: Vec<_> = running.into_values().map(ask).collect();
             for answer in join_all(asked).await {
                 match answer {
-                    Ok(ReadAnswer::Ends { index: theirs, ends: told }) => {
+                    Ok(ReadAnswer::Ends { index: theirs, ends: told, lost: doubted }) => {
+                        lost = lost.iter().chain(doubted.iter()).collect();
                         index = index.min(theirs);
                         let asked = told.into_iter().filter(|end| left.contains(end.partition));
                         ends.extend(asked.map(|end| (end.partition, end)));
@@ -171,7 +177,7 @@ impl Owners {
             missing.push(failed.missing());
         }
         let cluster = self.view.placement().cluster;
-        Ok((Cut { cluster, index, ends: ends.into_values().collect() }, missing))
+        Ok((Cut { cluster, index, ends: ends.into_values().collect(), lost }, missing))
     }
 }
 

@@ -111,7 +111,7 @@ pub struct Scan {
 }
 
 /// These calls fail with [`ClientError::Refused`] for an unknown name, and if an owner has failed;
-/// with [`ClientError::Unsupported`] while an owner runs a program without scans.
+/// with [`ClientError::Gap`] if selected ticks may be lost.
 impl Client {
     /// Takes a cut, and begins to read it.
     pub async fn scan(&self, selection: Selection) -> Result<Scan, ClientError> {
@@ -166,6 +166,16 @@ impl Client {
         Ok(Scan::new(selection, start, None))
     }
 
+    /// As [`Self::uncounted_scan`], for a writer that asks what is stored, whatever was lost.
+    #[doc(hidden)]
+    pub async fn scan_what_is_left(
+        &self,
+        cut: Option<&Cut>,
+        selection: Selection,
+    ) -> Result<Scan, ClientError> {
+        self.allowing_gaps().uncounted_scan(cut, selection).await
+    }
+
     /// As [`Self::uncounted_scan`] at a new cut, for a caller that reads at once.
     pub(crate) async fn prompt_scan(&self, selection: Selection) -> Result<Scan, ClientError> {
         let start = self.open(&selection, selection.ticks(), &[selection.ticks()]).await?;
@@ -200,9 +210,6 @@ impl Client {
         let question = selection.question(wanted);
         if let (Some(at_cut), None) = (&self.at_cut, cut) {
             return at_cut.pages(self, question, &at_cut.ids_of(table, symbols)?).await;
-        }
-        if cut.is_none() {
-            self.note_lone_read().await?;
         }
         let mut unlisted_from = 0;
         let mut ids = match symbols {

@@ -198,6 +198,7 @@ impl Pages {
             Ok(owner) => owner,
             Err(failed) => return Ok(Err(failed)),
         };
+        let step = Step { allows_gaps: self.owners.client.allows_gaps, ..step };
         let answer = match self.owners.ask(owner, ReadRequest::Step(step)).await {
             Ok(answer) => answer,
             Err(failed) => return Ok(Err(failed)),

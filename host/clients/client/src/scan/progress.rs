@@ -44,7 +44,9 @@ impl Progress {
     pub fn new(question: Question, cut: &Cut, view: &View, symbols: Option<&[u32]>) -> Self {
         let named = symbols.map(|ids| by_partition(view, question.table.unwrap_or(0), ids));
         let mut parts = VecDeque::new();
-        for &end in cut.ends.iter().filter(|end| end.sequence > 1) {
+        for &end in
+            cut.ends.iter().filter(|end| end.sequence > 1 || cut.lost.contains(end.partition))
+        {
             let Some(named) = &named else {
                 parts.push_back(Part { end, symbols: None });
                 continue;
@@ -104,7 +106,7 @@ impl Progress {
         let most = if is_within { 1 } else { PARTS_MAX };
         let parts = self.parts.iter().take(most).take_while(fits).cloned().collect();
         let Self { question, index, cursor, rows_max, .. } = *self;
-        Some(Step { question, index, parts, cursor, rows_max })
+        Some(Step { question, index, parts, cursor, rows_max, allows_gaps: false })
     }
 
     /// Takes the page that answers the last step. Returns false if it does not fit: then nothing

@@ -129,7 +129,7 @@ impl Scan {
         let symbols = Symbols::Named(symbols.iter().map(|(_, name)| name.clone()).collect());
         let selection = Selection { table, symbols, times, kinds, columns };
         let counted = self.counted.and((kinds == KindSet::ALL).then_some(ticks));
-        Split { cut: Cut { ends, ..**cut }, selection, counted }
+        Split { cut: Cut { ends, lost: cut.lost.clone(), ..**cut }, selection, counted }
     }
 
     /// Adjacent ranges that cover the selected times of a long series, with their ticks.

@@ -6,7 +6,7 @@ use super::{Position, SubscriberOptions};
 use crate::connection::ask::impossible;
 use crate::market::bookmark::Bookmark;
 use crate::query::check_table;
-use crate::scan::{Cut, Owners, Symbols, by_partition};
+use crate::scan::{Cut, Owners, Selection, Symbols, by_partition};
 use crate::{Client, ClientError};
 use tokio::time::Instant;
 use zepto_core::PartitionId;
@@ -74,8 +74,17 @@ impl Beginning {
             Start::After(saved) => saved.bookmark,
         };
         let begins_with_first = options.from_ns.is_some() && bookmark.is_none();
+        // Any other subscriber is told of what is lost after its cut or its position.
+        let reads_past = options.from_ns.is_some() && saved.is_none();
+        owners.client.allows_gaps |= !reads_past;
         for round in 0..CUTS_MAX {
             let (cut, _) = owners.cut(partitions.clone()).await?;
+            if reads_past && !cut.lost.is_empty() {
+                // Lanes know of no losses. The owners refuse this scan if the past touches one.
+                let all =
+                    Selection::of(options.symbols.clone()).during(options.from_ns.unwrap_or(0)..);
+                Box::pin(client.scan(Selection { table: options.table, ..all })).await?;
+            }
             let mut beginning = Self {
                 origin: Origin::of(cluster, options, &ids),
                 symbols_from,
@@ -126,7 +135,9 @@ impl Beginning {
         cursor.next = cursor.symbols.iter().map(next_of).min().unwrap_or(known.sequence);
         let all = cursor.symbols.iter().map(|id| (*id, next_of(id)));
         self.floors.extend(all.filter(|(_, next)| *next > cursor.next));
-        cursor.symbols.iter().map(next_of).fold(known.sequence, u64::max) <= end.sequence
+        // A partition looks empty to an identity that has lost its last series there.
+        end.sequence == 1 && cursor.symbols.is_empty()
+            || cursor.symbols.iter().map(next_of).fold(known.sequence, u64::max) <= end.sequence
     }
 
     /// The ticks before the cursors, without those that are deleted by now.
@@ -134,7 +145,7 @@ impl Beginning {
         let end =
             |it: &Cursor| End { partition: it.partition, life: it.base_epoch, sequence: it.next };
         let ends = self.cursors.iter().map(end).collect();
-        Cut { cluster: self.origin.cluster, index: self.index, ends }
+        Cut { cluster: self.origin.cluster, index: self.index, ends, lost: Partitions::default() }
     }
 }
 

@@ -47,12 +47,24 @@ impl<const N: usize> From<[&str; N]> for Symbols {
     }
 }
 
+/// The end of a list of symbols.
+struct Listed {
+    /// The first id that was not issued yet.
+    next: u32,
+    /// Whether it is from a node that has not reached the leader.
+    may_be_stale: bool,
+}
+
 impl Client {
     /// All symbols whose names begin with a prefix, with their ids, sorted by name. A symbol stays
     /// in the list when its ticks are gone.
     pub async fn list_symbols(&self, prefix: &str) -> Result<Vec<(u32, String)>, ClientError> {
         let mut all = Vec::new();
-        self.each_symbol(prefix, 0, None, |id, name| all.push((for_programs(id), name))).await?;
+        let give = |id, name| all.push((for_programs(id), name));
+        if self.list_from(prefix, 0, None, give).await?.may_be_stale {
+            // A node that is cut off from the others takes no cut, as for a read of their ticks.
+            self.allowing_gaps().cut().await?;
+        }
         all.sort_unstable_by(|a, b| a.1.cmp(&b.1));
         Ok(all)
     }
@@ -126,20 +138,33 @@ impl Client {
     pub(crate) async fn each_symbol(
         &self,
         prefix: &str,
+        from: u32,
+        issued: Option<u32>,
+        give: impl FnMut(u32, String),
+    ) -> Result<u32, ClientError> {
+        Ok(self.list_from(prefix, from, issued, give).await?.next)
+    }
+
+    async fn list_from(
+        &self,
+        prefix: &str,
         mut from: u32,
         mut issued: Option<u32>,
         mut give: impl FnMut(u32, String),
-    ) -> Result<u32, ClientError> {
+    ) -> Result<Listed, ClientError> {
+        let mut may_be_stale = false;
         loop {
             let request = ReadRequest::List { prefix: prefix.to_owned(), from, issued };
             let answer = self.ask_about_symbols(request).await?;
-            let ReadAnswer::List { symbols, next, issued: known } = answer else {
+            let ReadAnswer::List { symbols, next, issued: known, may_be_stale: is_behind } = answer
+            else {
                 return Err(mismatch());
             };
+            may_be_stale |= is_behind;
             symbols.into_iter().for_each(|(id, name)| give(id, name));
             if next >= known {
                 self.note_issued(known.checked_sub(1).into_iter());
-                return Ok(next);
+                return Ok(Listed { next, may_be_stale });
             } else if next <= from {
                 return Err(mismatch());
             }

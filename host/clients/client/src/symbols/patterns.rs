@@ -60,7 +60,7 @@ impl Client {
         if star == Star::Auto {
             for name in self.starred_names(words).await? {
                 let selection = Selection { table, ..Selection::of(vec![name.clone()]) };
-                if self.uncounted_scan(None, selection).await?.count().await? > 0 {
+                if self.scan_what_is_left(None, selection).await?.count().await? > 0 {
                     names.push(name);
                 }
             }

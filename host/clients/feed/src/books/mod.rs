@@ -62,7 +62,7 @@ impl Entry {
     /// holds. Databento also has records for changes behind the best prices, which need none.
     #[inline]
     fn confirms(&self, rules: Rules) -> bool {
-        rules == Rules::Current && (self.instrument.is_none() || self.has_event)
+        rules >= Rules::BestOnly && (self.instrument.is_none() || self.has_event)
     }
 }
 
@@ -167,7 +167,7 @@ impl Books {
     #[inline(always)]
     pub(crate) fn emit(&mut self, entry: &Entry, out: &mut Vec<Row>, notes: &mut Notes) {
         let is_quote = entry.sides != [None; 2] || entry.is_snapshot;
-        if self.rules == Rules::Current {
+        if self.rules >= Rules::BestOnly {
             let first = out.len();
             if is_quote || entry.instrument.is_some() || source::is_change(&entry.row) {
                 self.emit_of_source(entry, out, notes);
@@ -216,7 +216,7 @@ impl Books {
                     || before.received_ns == times.received_ns.max(1)
             };
             if !book.snapshot.replace(times).is_some_and(goes_on) {
-                if self.rules < Rules::Current {
+                if self.rules < Rules::BestOnly {
                     book.cleared = times;
                 }
                 out.push(match entry.sides.iter().position(Option::is_some) {
@@ -252,7 +252,7 @@ impl Books {
                 )
             });
             notes.count(NOTE.as_str());
-            if self.rules == Rules::Current {
+            if self.rules >= Rules::BestOnly {
                 source::mark_gap(&mut out[rows_before..]);
             }
         }

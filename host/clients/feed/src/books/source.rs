@@ -116,7 +116,7 @@ impl Books {
         }
         let source = &mut self.all[index].source;
         if source.has_gap && mark_gap(&mut out[first..]) {
-            notes.count("change after a gap in the source, so queries warn of its book");
+            notes.count("change after a gap in the source, so queries refuse its book");
             source.has_gap = false;
         }
         if entry.venue_of_trade.is_some() {

@@ -256,8 +256,12 @@ impl Format for Dbn {
     }
 
     fn reading(&self) -> u64 {
-        let Options { rules, depth, .. } = self.records.options;
-        if self.records.fields.is_some() { 0 } else { rules.reading(depth) }
+        let options = &self.records.options;
+        if self.records.fields.is_some() {
+            0
+        } else {
+            options.rules.reading(options.keeps_levels())
+        }
     }
 
     fn last_quote_ns(&self) -> Option<u64> {
@@ -347,7 +351,7 @@ impl Records {
         let Self { books, options, account, .. } = self;
         let mut levels = &[][..];
         let mut entry = event.entry(symbol, options, books, &mut account.notes);
-        if options.depth {
+        if options.keeps_levels() {
             levels = event::deeper_levels(record);
             entry.parts = if levels.is_empty() { 0 } else { 1 + levels.len() as u16 };
         }

@@ -17,6 +17,12 @@ pub enum Fault {
     /// Longer than a line may be.
     #[error("line longer than {CSV_LINE_BYTES_MAX} bytes")]
     LineTooLong,
+    /// The sale conditions are words, whose letters would pass for codes.
+    #[error(
+        "the sale conditions are words, and not codes of the US tapes; add {} with their column",
+        Flag::Named("ignore")
+    )]
+    ConditionWords,
     /// There is no time.
     #[error("time is empty")]
     TimeEmpty,

@@ -297,11 +297,22 @@ pub enum HeaderError {
         /// The name of the column.
         column: String,
     },
+    /// A column has sale conditions, and the file does not say whose codes they are.
+    #[error(
+        "the column `{column}` has sale conditions, which may keep trades from setting prices; if \
+         they are codes of the US tapes, add {}; if every trade counts, add {}",
+        Flag::Columns(&[("conditions", .column)]),
+        Flag::With("ignore", .column)
+    )]
+    UnknownConditions {
+        /// The name of the column.
+        column: String,
+    },
     /// The time zone of the vendor cannot be loaded.
     #[error(transparent)]
     Zone(jiff::Error),
     /// The file has columns for too many levels of a book.
-    #[error("has more than {most} levels; leave {} out", Flag::On("depth"))]
+    #[error("has more than {most} levels; {} keeps the best prices", Flag::On("best-only"))]
     TooManyLevels {
         /// The limit.
         most: usize,

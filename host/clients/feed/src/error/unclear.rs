@@ -133,6 +133,25 @@ pub enum UnclearError {
         /// The column that tells them apart.
         column: String,
     },
+    /// A time of day has no zone, and nothing in the file names one.
+    #[error(
+        "the times have no zone; name it, such as {}, or {}",
+        Flag::With("timezone", "America/New_York"),
+        Flag::With("timezone", "UTC")
+    )]
+    NoZone,
+    /// The user has named one symbol for rows of several.
+    #[error(
+        "the column `{column}` has several symbols, which {flag} would merge; leave it out, choose \
+         one with {}, or add {} to merge them",
+        Flag::Named("where"),
+        Flag::With("ignore", .column),
+        flag = Flag::Named("symbol")
+    )]
+    SeveralSymbols {
+        /// The column that tells them apart.
+        column: String,
+    },
     /// One symbol would have the ticks of two exchanges.
     #[error(
         "{symbol} is of the exchange `{exchange}` here, but has ticks of {} already; {advice}",

@@ -70,7 +70,7 @@ impl Stream {
                 && named(*role).is_some_and(|column| *column != Column::from(*key))
         };
         if !is_stream
-            || options.rules < Rules::Current
+            || options.rules < Rules::BestOnly
             || options.kind.is_some_and(|kind| kind != Kind::TRADE)
             || is_ignored("T")
             || OF_ALL.iter().chain(&OF_TRADES).any(differs)

@@ -120,7 +120,7 @@ impl Lists {
         // Binance names its time `E`, and it and Bybit name the symbol `s`.
         let is_unnamed = |role| options.columns.iter().all(|(other, _)| *other != role);
         let time = key("timestamp").or_else(|| key("ts")).or_else(|| key("E"));
-        let symbol = key("symbol").or_else(|| key("s")).filter(|_| options.symbol.is_none());
+        let symbol = key("symbol").or_else(|| key("s"));
         for (role, column) in [(Role::Time, time), (Role::Symbol, symbol)] {
             columns.extend(column.filter(|_| is_unnamed(role)).map(|column| (role, column)));
         }

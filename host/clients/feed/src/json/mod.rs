@@ -84,7 +84,7 @@ pub(super) fn start(
         of_book: Vec::new(),
         stream,
         messages: Vec::new(),
-        has_depth: options.depth,
+        has_depth: options.keeps_levels(),
         lines: 0,
         bytes: 0,
         ignored: options.ignored.clone(),
@@ -180,7 +180,7 @@ impl Sample {
         };
         let refusal = match Layout::of(Header::nested(self.keys.paths.clone()), options) {
             Ok(layout) => return Ok(found(layout, None, options.direction)),
-            Err(refusal) if options.rules < Rules::Current => return Err(refusal),
+            Err(refusal) if options.rules < Rules::BestOnly => return Err(refusal),
             Err(refusal) => refusal,
         };
         let mut keys = self.keys.clone();

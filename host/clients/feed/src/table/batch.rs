@@ -193,8 +193,9 @@ impl Batch {
                     let mut entry =
                         Entry { row, has_event: true, book: row.symbol, ..<_>::default() };
                     details.read_unlabelled(&record, &mut entry, books, &mut account.notes);
-                    entry.follows_gap =
-                        details.numbering.is_some_and(|it| updates.take(it, &record, row.symbol));
+                    if let Some(numbering) = details.numbering {
+                        updates.describe(numbering, &record, &mut entry);
+                    }
                     rows.note_skips(&mut entry);
                     rows.emit(&entry, out);
                 }

@@ -4,10 +4,12 @@
 //! them has two meanings: 01/02/2024 is refused.
 
 use jiff::civil::DateTime;
+use jiff::civil::Time;
 use jiff::fmt::strtime;
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
+use std::collections::BTreeSet;
 
 use crate::error::Fault;
 
@@ -17,7 +19,7 @@ const JITTER: SignedDuration = SignedDuration::from_secs(60);
 /// The zone of times that have none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Zone {
-    /// No zone is stated or hinted at, so UTC is assumed.
+    /// No zone is stated or hinted at. A date begins at midnight UTC, and a time of day is refused.
     Unsaid,
     /// The user, the vendor or the record has named the zone.
     Known(TimeZone),
@@ -194,6 +196,32 @@ pub(super) struct Instants {
     pub(super) was_twice: bool,
     /// The other instant of the last time, if it has two.
     pub(super) other: Option<Timestamp>,
+    groups: Groups,
+}
+
+/// Finds out whether a file has the rows of each symbol together.
+#[derive(Debug, Default)]
+struct Groups {
+    /// The checksums of the last symbol and of those before, until one of them returns.
+    last: u64,
+    earlier: BTreeSet<u64>,
+    has_returned: bool,
+    /// Whether a symbol has had two rows in a row.
+    has_run: bool,
+}
+
+impl Groups {
+    /// Whether a row of this symbol begins the next group.
+    fn begins(&mut self, symbol: u64) -> bool {
+        let last = core::mem::replace(&mut self.last, symbol);
+        self.has_run |= last == symbol;
+        if last == symbol || self.has_returned {
+            return false;
+        }
+        self.earlier.insert(last);
+        self.has_returned = self.earlier.contains(&symbol);
+        self.has_run && !self.has_returned
+    }
 }
 
 impl Instants {
@@ -201,17 +229,23 @@ impl Instants {
         Self { is_backward, ..Self::default() }
     }
 
-    /// Nanoseconds since 1970. `zone` counts if the time has none.
-    pub(super) fn of(&mut self, written: &Written, zone: &Zone) -> Result<u64, Fault> {
+    /// Nanoseconds since 1970. `zone` counts if the time has none. `symbol` is a checksum.
+    pub(super) fn of(&mut self, written: &Written, zone: &Zone, symbol: u64) -> Result<u64, Fault> {
+        // The end of the symbol before says nothing about the clocks at the start of this one.
+        let begins_group = self.groups.begins(symbol);
         let found = match (written.offset, &written.zone, zone) {
             (Some(offset), ..) => AmbiguousOffset::Unambiguous { offset },
             (_, Some(zone), _) | (.., Zone::Known(zone)) => {
                 zone.to_ambiguous_timestamp(written.time).offset()
             }
-            (.., Zone::Unsaid) => AmbiguousOffset::Unambiguous { offset: Offset::UTC },
-            (.., Zone::Unknown(_)) => return Err(Fault::ZoneMissing),
+            // Spreadsheets and data frames write a date with midnight.
+            (.., Zone::Unsaid) if written.time.time() == Time::midnight() => {
+                AmbiguousOffset::Unambiguous { offset: Offset::UTC }
+            }
+            (.., Zone::Unsaid | Zone::Unknown(_)) => return Err(Fault::ZoneMissing),
         };
         let at = |offset: Offset| offset.to_timestamp(written.time).map_err(|_| Fault::TimeNotIso);
+        let was_second = self.other.is_some_and(|other| other < self.last);
         self.was_twice = matches!(found, AmbiguousOffset::Fold { .. });
         self.other = None;
         let time = match found {
@@ -219,6 +253,10 @@ impl Instants {
             AmbiguousOffset::Gap { .. } => return Err(Fault::TimeSkipped),
             AmbiguousOffset::Fold { before, after } => {
                 let (first, second) = (at(before)?, at(after)?);
+                // In a file that is sorted by time, a symbol may also begin in the second pass.
+                if begins_group && !(was_second && self.last <= second) {
+                    self.last = Timestamp::UNIX_EPOCH;
+                }
                 let chosen = self.choose(first, second);
                 self.other = Some(if chosen == first { second } else { first });
                 chosen

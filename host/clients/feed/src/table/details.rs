@@ -143,7 +143,7 @@ impl Details {
         let may_have_id = !search.is_said(Role::Id) && kind.may_be_trade() && snapshot.is_none();
         let id = if may_have_id { search.unused(Role::Id, IDS, id_by_number) } else { id };
         let is_one_sided = snapshot.is_some() && matches!(kind, Kinds::Constant(_));
-        let has_numbers = is_depth && rules == Rules::Current && header.position("pu").is_some();
+        let has_numbers = is_depth && rules >= Rules::BestOnly && header.position("pu").is_some();
         let numbering = has_numbers.then(|| search.special("lastupdateid")).flatten();
         let numbering =
             numbering.map(|last| Numbering { last, previous: search.special("pu"), first: None });

@@ -71,6 +71,7 @@ impl Layout {
         let zone = layout::zone(&search, options, time.time)?;
         let filters = layout::filters(&mut search, options)?;
         let vendor = search.vendor;
+        let renamed = layout::renamed(&mut search, options);
         let left = Vec::from_iter(search.left());
         let unknown = left.iter().copied().filter(|column| !is_needless(&search, options, *column));
         let unknown = Vec::from_iter(unknown);
@@ -94,6 +95,7 @@ impl Layout {
             suffix,
             exchange: None,
             contract: Vec::new(),
+            renamed,
             fields: Some(FieldColumns { by_field }),
             table: None,
             kind: Kinds::Constant(Kind::OTHER),

@@ -223,11 +223,22 @@ impl Source {
             Some(Value::Float(float)) if float.is_nan() => {}
             Some(Value::Float(_)) => seen.add(None),
             Some(_) => seen.add(Some(0)),
+            None if is_code(text) => seen.has_text = true,
             None => match decimal::parse_scaled(text, comma, false, exponent) {
                 Err(DecimalFault::NotANumber) => seen.has_text = true,
                 units => seen.add(units.ok()),
             },
         }
+    }
+}
+
+/// Whether a text that could be read as a number is rather a code, such as a CUSIP: `037833100`
+/// would lose its zero, and `38259E105` would become a float.
+fn is_code(text: &[u8]) -> bool {
+    let is_digits = |text: &[u8]| !text.is_empty() && text.iter().all(u8::is_ascii_digit);
+    match text.iter().position(|byte| matches!(byte, b'e' | b'E')) {
+        Some(at) => at >= 4 && is_digits(&text[..at]) && is_digits(&text[at + 1..]),
+        None => text.len() > 1 && text[0] == b'0' && is_digits(text),
     }
 }
 

@@ -107,7 +107,12 @@ fn zone_in(name: &str) -> Option<&str> {
 
 /// Whether a name is that of a time with its zone, or of a local time.
 pub(super) fn is_zoned_time(name: &str) -> bool {
-    name == "localtime" || has_other_zone(name) || zone_in(name).is_some_and(|z| is_among(z, UTC))
+    name == "localtime" || has_other_zone(name) || is_utc_time(name)
+}
+
+/// Whether the name of a time says that it is in UTC.
+pub(super) fn is_utc_time(name: &str) -> bool {
+    zone_in(name).is_some_and(|zone| is_among(zone, UTC))
 }
 
 /// Whether the name of a time says that it is not in UTC.

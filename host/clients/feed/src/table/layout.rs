@@ -30,6 +30,10 @@ const OFFSETS: &str = "utcoffset gmtoffset tzoffset";
 /// Columns that identify a contract. Their values must be equal in all rows of a symbol.
 const CONTRACT: &str = "strike strikeprice expiry expiration maturity right putcall callput cpflag \
                         optiontype currency";
+/// Columns with the sale conditions of trades.
+const CONDITIONS: &str = "conditions condition cond salecondition saleconditions salecond trscond \
+                          tradecondition tradeconditions conditioncode conditioncodes \
+                          specialconditions tradecond condcode condcodes conds";
 /// Substrings that suggest that a column contains sizes.
 const SIZE_WORDS: [&str; 6] = ["siz", "sz", "vol", "qty", "quant", "amount"];
 
@@ -78,6 +82,8 @@ pub(crate) struct Layout {
     pub(super) exchange: Option<usize>,
     /// Columns in which a symbol has one value, such as the strike of an option.
     pub(super) contract: Vec<usize>,
+    /// The columns of the symbol whose place the user's name takes. They must keep their values.
+    pub(super) renamed: Vec<usize>,
     /// Set if the records are rows with fields. They then have neither an event nor a quote.
     pub(super) fields: Option<FieldColumns>,
     /// The table of a tick that zepto has written.
@@ -131,7 +137,8 @@ impl Layout {
         let vendor = search.vendor;
         let received = search.find(Role::Received)?;
         let has_marks = options.rules > Rules::Unmarked;
-        let deeper = if has_marks { wide::find(&mut search, options.depth)? } else { Vec::new() };
+        let deeper =
+            if has_marks { wide::find(&mut search, options.keeps_levels())? } else { Vec::new() };
         let quote = quote(&mut search)?;
         let is_databento = vendor == Some(Vendor::Databento);
         let has_action = header.position("action").is_some();
@@ -171,8 +178,22 @@ impl Layout {
         let in_path = path.and_then(if has_marks { details::side_in_path } else { side_in_path });
         let kind = kind.unwrap_or(Kinds::Constant(in_path.map_or(Kind::TRADE, |side| side.kind)));
         let has_trades = event.is_some() && kind.may_be_trade() && !is_exported;
-        let has_sales = has_trades && options.rules == Rules::Current;
+        let has_sales = has_trades && options.rules >= Rules::BestOnly;
         let sales = if has_sales { Sales::find(&mut search, exchange)? } else { None };
+        // A user who chooses the rows by this column has said which trades count.
+        let is_filter = |column: usize| {
+            options
+                .conditions
+                .iter()
+                .any(|it| search.column(&it.column).is_ok_and(|it| it == column))
+        };
+        let is_conditions = |column: &usize| {
+            header::is_among(header.plain(*column), CONDITIONS) && !is_filter(*column)
+        };
+        let is_unread = has_sales && sales.is_none() && !search.is_denied(Role::Conditions);
+        if let Some(column) = search.left().find(is_conditions).filter(|_| is_unread) {
+            return Err(HeaderError::UnknownConditions { column: header.shown(column) });
+        }
         let contract = CONTRACT.split(' ').filter_map(|name| search.special(name)).collect();
         let zone = zone(&search, options, time.time)?;
         check_left(&search, quote)?;
@@ -197,6 +218,7 @@ impl Layout {
         let scale = Scale::of(options, is_databento);
         let has_sizes = quote.is_some_and(|[bid, _]| bid.size.is_some());
         let empty_side = if has_sizes { EmptySide::Gone } else { EmptySide::Unchanged };
+        let renamed = renamed(&mut search, options);
         let left = search.left().collect();
         let is_size_guessed = vendor.is_none() && !search.is_said(Role::Size);
         let size = event.and_then(|pair| pair.size);
@@ -215,6 +237,7 @@ impl Layout {
             suffix,
             exchange,
             contract,
+            renamed,
             fields: None,
             table,
             kind,
@@ -256,8 +279,11 @@ impl Layout {
     /// threads can check parts of the frame. That is not so if an exchange, table or contract
     /// column must agree between rows, or if the price scale is inferred from the data.
     pub(crate) fn has_independent_rows(&self) -> bool {
-        let Self { exchange, table, contract, scale, .. } = self;
-        exchange.or(*table).is_none() && contract.is_empty() && *scale != Scale::Undecided
+        let Self { exchange, table, contract, renamed, scale, .. } = self;
+        exchange.or(*table).is_none()
+            && contract.is_empty()
+            && renamed.is_empty()
+            && *scale != Scale::Undecided
     }
 
     /// Whether the columns are those of [`HEADER`](crate::csv::HEADER), each with its usual use.
@@ -286,7 +312,7 @@ impl Layout {
     pub(super) fn oldest_rules(&self) -> Rules {
         let has_extras = self.exchange.is_some() || self.sales.is_some();
         if self.quote.is_some() || self.details.have_books() || has_extras {
-            Rules::Current
+            Rules::BestOnly
         } else if self.has_details {
             Rules::OneBook
         } else {
@@ -296,11 +322,14 @@ impl Layout {
 
     /// As [`Feed::reading`](crate::Feed::reading), for a layout that these options have found.
     pub(super) fn reading(&self, options: &Options) -> u64 {
+        if options.rules == Rules::Current && self.details.numbering.is_some() {
+            return Rules::NUMBERED;
+        }
         let is_unmarked =
             options.rules == Rules::OneBook && !self.has_details && self.quote.is_none();
         let rules =
             if is_unmarked { Rules::Unmarked } else { options.rules.min(self.oldest_rules()) };
-        rules.reading(options.depth && self.may_have_levels())
+        rules.reading(options.keeps_levels() && self.may_have_levels())
     }
 
     /// Adds columns that the reader uses itself, each with its use.
@@ -348,7 +377,7 @@ impl Layout {
         [symbol, prefix, suffix, exchange, table, side, correction, flags, self.kind.column()]
             .into_iter()
             .flatten()
-            .chain(self.contract.iter().copied())
+            .chain(self.contract.iter().chain(&self.renamed).copied())
             .chain(self.details.labels())
             .chain(self.sales.into_iter().flat_map(Sales::labels))
             .chain(self.filters.iter().map(|filter| filter.column))
@@ -389,6 +418,13 @@ impl Layout {
         let of_fields = self.fields.iter().flat_map(FieldColumns::columns);
         pairs.flat_map(|pair| [Some(pair.price), pair.size]).flatten().chain(of_fields)
     }
+}
+
+/// See [`Layout::renamed`].
+pub(super) fn renamed(search: &mut Search<'_>, options: &Options) -> Vec<usize> {
+    let roles = [Role::Symbol, Role::Suffix].into_iter().filter(|_| options.symbol.is_some());
+    // Which of two columns has the symbol is no reason to refuse a file that needs neither.
+    roles.filter_map(|role| search.find(role).ok()?).collect()
 }
 
 pub(super) fn filters(
@@ -453,6 +489,12 @@ pub(super) fn zone(
         (Some(zone), ..) => Zone::Known(zone.clone()),
         (_, Some(name), _) => Zone::Known(TimeZone::get(name).map_err(HeaderError::Zone)?),
         (.., Some(column)) => Zone::Unknown(format!("the column `{}`", header.shown(column))),
+        _ if search.vendor == Some(Vendor::MetaTrader) => {
+            Zone::Unknown("the format of MetaTrader, with the clock of a broker's server,".into())
+        }
+        _ if header::is_utc_time(header.plain(time)) || vendors::writes_utc(search, options) => {
+            Zone::Known(TimeZone::UTC)
+        }
         (None, None, None) => Zone::Unsaid,
     })
 }

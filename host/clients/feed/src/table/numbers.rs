@@ -136,9 +136,12 @@ impl Numbers {
             return Err(Fault::PriceEmpty);
         }
         let comma = self.mark(text)?;
-        let exponent = if let Scale::Asked(exponent @ 1..) = self.scale { exponent } else { 0 };
         let note = self.rounding.as_ref().map(|it| it.price_note.as_str());
-        let price = parse(text, comma, exponent, note, notes).map_err(price_fault)?;
+        if let Scale::Asked(exponent) = self.scale {
+            let price = parse(text, comma, exponent, note, notes).map_err(price_fault)?;
+            return i64::try_from(price).map_err(|_| Fault::PriceOverflow);
+        }
+        let price = parse(text, comma, 0, note, notes).map_err(price_fault)?;
         let power = 10i128.pow(self.price_exponent(text, has_point)?.min(0).unsigned_abs().into());
         if price % power != 0 {
             return Err(Fault::PriceTooFine);
@@ -161,7 +164,7 @@ impl Numbers {
             scale => scale,
         };
         Ok(match self.scale {
-            Scale::Asked(exponent) if is_whole || exponent > 0 => exponent,
+            Scale::Asked(exponent) => exponent,
             Scale::Databento => -DATABENTO_DECIMALS,
             _ => 0,
         })

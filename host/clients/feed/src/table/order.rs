@@ -113,7 +113,7 @@ impl Order {
             is_pipe,
             held: VecDeque::new(),
             steps: Steps {
-                received_ns: (rules == Rules::Current).then(Vec::new),
+                received_ns: (rules >= Rules::BestOnly).then(Vec::new),
                 ..<_>::default()
             },
         }

@@ -62,6 +62,8 @@ pub(crate) struct Rows {
     pub(super) updates: Updates,
     /// Only for rows that each depend on those before them.
     skips: Option<Skips>,
+    /// Whether records have further levels, and these are kept.
+    keeps_levels: bool,
     /// The further levels of the record that is being read.
     levels: Vec<[Level; 2]>,
     /// Watches the sizes of the held entries, if they may be a running total.
@@ -87,13 +89,6 @@ impl Rows {
         let mut account = Account::new(file, options.on_bad_row);
         account.names.allows_quotes = layout.exported.is_some() || layout.may_be_export_of_rows();
         let symbols = Symbols::new(&layout, options, input, &mut account)?;
-        if layout.vendor == Some(Vendor::MetaTrader) && options.zone.is_none() {
-            let note = format!(
-                "file with the times of a broker's server, read as UTC; add {}",
-                Flag::Named("timezone")
-            );
-            account.notes.count(note);
-        }
         if options.depth && layout.quote.is_some() && !layout.may_have_levels() {
             let flag = Flag::On("depth");
             account.notes.count(format!("file without numbered levels, read as without {flag}"));
@@ -120,11 +115,12 @@ impl Rows {
             hourly: HourlyRows::default(),
             symbols,
             books: Books::new(&options.with_rules(rules)),
-            updates: Updates::default(),
+            updates: Updates::new(options.rules),
             skips: (layout.details.have_books()
                 && layout.quote.is_none()
-                && rules == Rules::Current)
+                && rules >= Rules::BestOnly)
                 .then(Skips::default),
+            keeps_levels: options.keeps_levels() && layout.may_have_levels(),
             levels: Vec::new(),
             size_steps: SizeSteps::new(layout.event.is_some_and(is_last)),
             is_checked: false,
@@ -146,13 +142,16 @@ impl Rows {
             return self.take_fields(record, out);
         }
         let mut entry = self.read(record)?;
+        if let Some(sales) = self.layout.sales.filter(|_| entry.has_event) {
+            sales.check(record, &entry.row)?;
+        }
         entry.row.symbol = self.symbols.read(record, &mut self.account)?;
         entry.book = entry.row.symbol;
         if self.layout.has_details {
             let notes = &mut self.account.notes;
             self.layout.details.read(record, &mut entry, &mut self.books, notes)?;
         }
-        let exchange = self.layout.exchange.filter(|_| self.options.rules == Rules::Current);
+        let exchange = self.layout.exchange.filter(|_| self.options.rules >= Rules::BestOnly);
         self.has_noted = exchange.is_some_and(|column| {
             set_venue(&mut entry, record.text(column), &mut self.account.notes)
         });
@@ -160,11 +159,10 @@ impl Rows {
             self.has_noted |= sales.read(record, &mut entry.row, &mut self.account.notes);
         }
         if let Some(numbering) = self.layout.details.numbering {
-            let has_gap = self.updates.take(numbering, record, entry.row.symbol);
-            entry.follows_gap = has_gap && !entry.is_snapshot && entry.row.kind != Kind::CLEAR;
+            self.updates.describe(numbering, record, &mut entry);
         }
         self.note_skips(&mut entry);
-        if self.options.depth {
+        if self.keeps_levels {
             self.pass_with_levels(record, entry, out)?
         } else {
             self.pass(&entry, out)?
@@ -303,6 +301,7 @@ impl Rows {
             (Fault::ZoneMissing, Zone::Unknown(because)) => Err(self
                 .account
                 .unclear(place, UnclearError::LocalTimes { because: because.clone() })),
+            (Fault::ZoneMissing, _) => Err(self.account.unclear(place, UnclearError::NoZone)),
             _ if fault.concerns_all_rows() => {
                 let reason = UnclearError::Row(BadRow { place, fault, field: clip(field) });
                 Err(self.account.unclear(place, reason))

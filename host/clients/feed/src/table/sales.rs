@@ -5,10 +5,10 @@ use zepto_market::word::{self, mark, side};
 use zepto_market::{Digits, sale_of_text};
 
 use super::search::Search;
-use super::{Record, kinds};
+use super::{Bad, Record, kinds};
 use crate::error::HeaderError;
 use crate::options::{Role, Vendor};
-use crate::{Notes, Row};
+use crate::{Fault, Notes, Row};
 
 /// The columns that say what a trade counts for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +43,20 @@ impl Sales {
     /// The columns that decide the result.
     pub(super) fn labels(self) -> impl Iterator<Item = usize> {
         [Some(self.conditions), self.tape].into_iter().flatten()
+    }
+
+    /// Refuses a trade whose conditions are such as `Regular` or `AUCTION`.
+    pub(super) fn check(self, record: &impl Record, row: &Row) -> Result<(), Bad> {
+        let text = record.text(self.conditions);
+        let has_run =
+            |length, is_of: fn(&u8) -> bool| text.windows(length).any(|it| it.iter().all(is_of));
+        let is_word = has_run(2, u8::is_ascii_lowercase) || has_run(5, u8::is_ascii_alphabetic);
+        // Some words stand for no value.
+        let has_codes = || sale_of_text(text, self.digits) != sale_of_text(b"", self.digits);
+        if row.kind == Kind::TRADE && is_word && has_codes() {
+            return Err(Bad::Value(Fault::ConditionWords, self.conditions));
+        }
+        Ok(())
     }
 
     /// Gives a trade its conditions. Returns whether that has needed a note.

@@ -57,7 +57,7 @@ impl Rows {
         let size = pair.size.filter(|size| !record.is_empty(*size) || self.layout.is_strict);
         let size = self.size(record, size)?;
         let price = self.numbers.price(record, pair.price, &mut self.account.notes)?;
-        let is_current = self.options.rules == Rules::Current;
+        let is_current = self.options.rules >= Rules::BestOnly;
         Ok(match (price, size) {
             (0, 0) => self.filled_empty_side(),
             (_, 0) if is_current && pair.size.is_some() && is_placeholder(price) => {
@@ -71,7 +71,7 @@ impl Rows {
     /// statement, so the side is gone unless the user says otherwise.
     fn filled_empty_side(&self) -> Option<Level> {
         let Options { empty_side, rules, .. } = self.options;
-        (empty_side != Some(EmptySide::Unchanged) || rules < Rules::Current).then_some(None)
+        (empty_side != Some(EmptySide::Unchanged) || rules < Rules::BestOnly).then_some(None)
     }
 
     fn empty_side(&mut self) -> Option<Level> {

@@ -30,6 +30,8 @@ enum SymbolSource {
 struct ContractColumn {
     column: usize,
     name: String,
+    /// Whether it is a column of the symbol, for which the user has named another.
+    is_renamed: bool,
     /// By symbol: a checksum of its first value.
     values: Vec<Option<u64>>,
 }
@@ -98,18 +100,20 @@ impl Symbols {
             prefix,
             suffix,
             has_apostrophes,
-            is_na_empty: layout.vendor == Some(Vendor::Taq) && options.rules == Rules::Current,
+            is_na_empty: layout.vendor == Some(Vendor::Taq) && options.rules >= Rules::BestOnly,
             is_plain: prefix.is_none() && suffix.is_none() && !has_apostrophes,
             exchange,
             has_quotes: quote.is_some(),
-            has_venues: options.rules == Rules::Current,
+            has_venues: options.rules >= Rules::BestOnly,
             venues: Vec::new(),
             contract: layout
                 .contract
                 .iter()
+                .chain(&layout.renamed)
                 .map(|at| ContractColumn {
                     column: *at,
                     name: layout.header.shown(*at),
+                    is_renamed: layout.renamed.contains(at),
                     values: Vec::new(),
                 })
                 .collect(),
@@ -184,13 +188,14 @@ impl Symbols {
         account: &Account,
     ) -> Result<(), FeedError> {
         let filled = self.contract.iter_mut().filter(|it| !record.is_empty(it.column));
-        for ContractColumn { column, name, values } in filled {
+        for ContractColumn { column, name, is_renamed, values } in filled {
             let value = xxh3_64(record.text(*column));
             values.resize(values.len().max(symbol + 1), None);
             if *values[symbol].get_or_insert(value) != value {
-                let reason = UnclearError::SeveralContracts {
-                    symbol: account.names.as_slice()[symbol].clone(),
-                    column: name.clone(),
+                let (symbol, column) = (account.names.as_slice()[symbol].clone(), name.clone());
+                let reason = match is_renamed {
+                    true => UnclearError::SeveralSymbols { column },
+                    false => UnclearError::SeveralContracts { symbol, column },
                 };
                 return Err(account.unclear(record.place(), reason));
             }

@@ -36,13 +36,15 @@ pub(super) struct Times {
     /// The date on which the records begin.
     date: Option<String>,
     pub(super) midnight: Midnight,
-    /// The columns that form the symbol, for detecting midnight. Empty unless `date` is set.
+    /// The columns that form the symbol, if midnight or a repeated hour may have to be detected.
     symbol: Vec<usize>,
     pub(super) zone: Zone,
     /// The text of the last record's zone.
     zone_text: Vec<u8>,
     /// Whether a number is a time of day without colons, as in TAQ.
     has_compact_clock: bool,
+    /// Whether a number counts from 1970 on a local clock, as MetaTrader's do.
+    has_local_numbers: bool,
     /// Whether zepto exported the file, so that its timestamps need no plausibility check.
     is_exported: bool,
     /// As [`Input::has_times_after_2262`].
@@ -66,16 +68,26 @@ impl Times {
     ) -> Self {
         let TimeColumns { date, nanos, zone, .. } = columns;
         let has_compact_clock = layout.vendor == Some(Vendor::Taq);
-        let is_utc = [Zone::Unsaid, Zone::Known(TimeZone::UTC)].contains(&layout.zone);
+        let is_exported = layout.exported.is_some() && !layout.is_strict;
+        let in_zone = match &layout.zone {
+            Zone::Unsaid if is_exported => Zone::Known(TimeZone::UTC),
+            zone => zone.clone(),
+        };
+        let is_utc = in_zone == Zone::Known(TimeZone::UTC) && zone.is_none();
+        let has_local_numbers = layout.vendor == Some(Vendor::MetaTrader) && !is_utc;
+        let is_local = zone.is_some() || !is_utc && in_zone != Zone::Unsaid;
         let has_date = date.is_some() || options.date.is_some();
-        let has_more = has_compact_clock || nanos.is_some() || options.time_format.is_some();
+        let has_more = has_compact_clock
+            || has_local_numbers
+            || nanos.is_some()
+            || options.time_format.is_some();
         // A TAQ file covers one calendar day, so its times never pass midnight.
         let day_start = options.day_start.or(has_compact_clock.then(Time::midnight));
         let is_backward = options.direction == Some(Direction::Backward);
         let is_symbol =
             |role: &str| matches!(role.parse(), Ok(Role::Symbol | Role::Prefix | Role::Suffix));
-        let symbol =
-            layout.used.iter().filter(|(role, _)| options.date.is_some() && is_symbol(role));
+        let needs_symbol = options.date.is_some() || is_local;
+        let symbol = layout.used.iter().filter(|(role, _)| needs_symbol && is_symbol(role));
         Self {
             columns,
             unit: layout.unit,
@@ -83,17 +95,18 @@ impl Times {
             date: options.date.map(|date| date.to_string()),
             midnight: Midnight::new(day_start, is_backward),
             symbol: symbol.map(|(_, column)| *column).collect(),
-            zone: layout.zone.clone(),
+            zone: in_zone,
             zone_text: Vec::new(),
             has_compact_clock,
-            is_exported: layout.exported.is_some() && !layout.is_strict,
+            has_local_numbers,
+            is_exported,
             has_times_after_2262: input.has_times_after_2262,
             plain_from_ns: match (has_more, has_date) {
                 (true, _) => UNKNOWN_NS,
                 (_, true) => CLOCKS_END_NS,
                 _ => 0,
             },
-            is_utc: is_utc && zone.is_none(),
+            is_utc,
             instants: Instants::new(is_backward),
             text: String::new(),
         }
@@ -187,10 +200,11 @@ impl Times {
         if record.timestamp(time).is_some_and(|(time_ns, _)| is_early(time_ns)) {
             return Err(Bad::Value(Fault::TimestampEarly, time));
         }
+        let symbol = self.symbol.iter().fold(0, |sum, at| xxh3_64_with_seed(record.text(*at), sum));
         if let (Some((time_ns, false)), None) = (record.timestamp(time), zone.or(nanos)) {
             // Shortcut: formatting and parsing the timestamp gives the same result several times
             // slower.
-            let found = self.instants.of(&Written::local(time_ns), &self.zone);
+            let found = self.instants.of(&Written::local(time_ns), &self.zone, symbol);
             return found.map_err(|fault| Bad::Value(fault, time));
         }
         if let Some(column) = zone {
@@ -205,7 +219,6 @@ impl Times {
         };
         let text = |column| str::from_utf8(record.text(column)).map_err(|_| Fault::TimeNotANumber);
         let day = date.map(text).transpose().map_err(blamed)?;
-        let symbol = self.symbol.iter().fold(0, |sum, at| xxh3_64_with_seed(record.text(*at), sum));
         let time_ns = self.parse(day, text(time).map_err(blamed)?, symbol).map_err(blamed)?;
         let Some(column) = nanos.filter(|column| !record.is_empty(*column)) else {
             return Ok(time_ns);
@@ -250,6 +263,9 @@ impl Times {
                     Written::read(text, &mut self.text)?
                 }
             },
+            (None, None) if self.has_local_numbers => {
+                Written::local(number(text.as_bytes(), self.unit)?.cast_signed())
+            }
             (None, None) => return number(text.as_bytes(), self.unit),
             (None, Some(_)) => {
                 return match number(text.as_bytes(), self.unit) {
@@ -269,7 +285,7 @@ impl Times {
         if !has_own_date && self.midnight.is_next_day(written.time.time(), symbol) {
             written.time = written.time.tomorrow().map_err(|_| Fault::TimeOutOfRange)?;
         }
-        self.instants.of(&written, &self.zone)
+        self.instants.of(&written, &self.zone, symbol)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::details::Taker;
 use super::header::Header;
+use super::search::Search;
 use crate::Rules;
 use crate::error::HeaderError;
 use crate::options::{Options, Role, Vendor};
@@ -75,7 +76,7 @@ pub(super) fn of(header: &Header, options: &Options) -> Result<Option<Vendor>, H
     let wanted = options.vendor;
     let fits = |names: &str| names.split(' ').all(|name| header.position(name).is_some());
     // Earlier releases did not know Alpaca, and a user's other vendor stays as it was for them.
-    let knows_alpaca = options.rules == Rules::Current && wanted.is_none();
+    let knows_alpaca = options.rules >= Rules::BestOnly && wanted.is_none();
     let mut known = SIGNATURES.iter().filter(|(it, _)| *it != Vendor::Alpaca || knows_alpaca);
     let found = known.find(|(_, names)| fits(names)).map(|(vendor, _)| *vendor);
     let is_bracketed = header.fields().iter().any(|name| name == "<BID>");
@@ -110,6 +111,15 @@ pub(super) fn zone_of(vendor: Vendor) -> Option<&'static str> {
         // Five hours behind UTC, all year.
         Vendor::HistData => Some("Etc/GMT+5"),
         _ => None,
+    }
+}
+
+/// Whether a file is surely that of a vendor whose times are in UTC.
+pub(super) fn writes_utc(search: &Search<'_>, options: &Options) -> bool {
+    match search.vendor {
+        None | Some(Vendor::Taq | Vendor::HistData | Vendor::MetaTrader) => false,
+        Some(Vendor::Coinbase) => options.vendor.is_some() || is_surely_coinbase(search.header),
+        Some(_) => true,
     }
 }
 

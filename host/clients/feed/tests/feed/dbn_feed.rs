@@ -272,7 +272,10 @@ fn every_schema_with_quotes_is_read() {
         record[68..72].copy_from_slice(&6u32.to_le_bytes());
         let found = rows(&[plain(schema), record].concat());
         let found: Vec<_> = found.iter().map(|row| (row.kind, row.price)).collect();
-        let expected = if has_events { vec![quotes[0], quotes[1], trade] } else { quotes.into() };
+        // The levels of `mbp-10` begin a book.
+        let clear = (schema == 2).then_some((Kind::CLEAR, 0));
+        let expected =
+            Vec::from_iter(clear.into_iter().chain(quotes).chain(has_events.then_some(trade)));
         assert_eq!(found, expected, "schema {schema}");
     }
 }

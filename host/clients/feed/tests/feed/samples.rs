@@ -26,8 +26,9 @@ fn samples_have_expected_trades_and_quotes() {
         return;
     };
     let expected: BTreeMap<String, Value> = serde_json::from_str(&expected).unwrap();
+    let best = Options { best_only: true, ..Options::default() };
     for (file, expected) in &expected {
-        let mut feed = match feed::open(&directory.join(file), &Options::default()) {
+        let mut feed = match feed::open(&directory.join(file), &best) {
             Ok(feed) => feed,
             Err(FeedError::DbnSchema { .. }) => {
                 let symbols = expected["symbols"].as_object().unwrap().values();

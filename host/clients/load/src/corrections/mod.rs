@@ -160,7 +160,7 @@ fn carry_out(cluster: Blocking<'_>, name: &str, changes: &Changes) -> Result<(),
         return Err(ClientError::Failed(why));
     }
     if !added.is_empty() {
-        store(cluster, added)?;
+        store(cluster, added, "a corrected trade")?;
     }
     for &Tick { sequence, event_time_ns, .. } in deleted {
         let trade = Symbols::named(table, [name]).at_sequence(sequence);
@@ -169,16 +169,17 @@ fn carry_out(cluster: Blocking<'_>, name: &str, changes: &Changes) -> Result<(),
     Ok(())
 }
 
-/// Stores trades, and waits until they are on the disks if the cluster has any.
-fn store(cluster: Blocking<'_>, trades: &[Tick]) -> Result<(), ClientError> {
+/// Stores ticks, and waits until they are on the disks if the cluster has any. An error says `what`
+/// one of them is.
+pub(crate) fn store(cluster: Blocking<'_>, ticks: &[Tick], what: &str) -> Result<(), ClientError> {
     let open = || cluster.client.producer_for(Durability::Replicated, ProducerOptions::default());
     let mut sending = Sending::new(cluster.persist(open)?, None, (0, 0), cluster.gauges);
     let send = |sending: &mut Sending<'_>| -> Result<(), SendError> {
-        trades.iter().try_for_each(|trade| sending.take(trade))?;
+        ticks.iter().try_for_each(|tick| sending.take(tick))?;
         sending.settle(STALLED_AFTER)?;
         sending.finish()
     };
-    let failed = |why| ClientError::Failed(format!("a corrected trade was not stored: {why}"));
+    let failed = |why| ClientError::Failed(format!("{what} was not stored: {why}"));
     send(&mut sending).map_err(|error| failed(error.to_string()))?;
     match sending.producer.account().refused.keys().next() {
         Some(refusal) => Err(failed(refusal.to_string())),

@@ -96,7 +96,7 @@ async fn scan(
     selection: Selection,
     mut take: impl FnMut(&str, Tick),
 ) -> Result<(), ClientError> {
-    let mut scan = client.uncounted_scan(None, selection).await?;
+    let mut scan = client.scan_what_is_left(None, selection).await?;
     while let Some(block) = scan.next_block().await? {
         block.ticks().for_each(|(name, tick)| take(name, tick));
     }

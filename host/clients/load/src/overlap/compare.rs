@@ -181,7 +181,7 @@ pub(super) fn summaries_of(
 ) -> Result<impl Iterator<Item = Summary>, ClientError> {
     let summaries = cluster.persist(async || {
         let selection = Selection { table, ..Selection::of(names.to_vec()) };
-        cluster.client.uncounted_scan(None, selection).await?.summaries().await
+        cluster.client.scan_what_is_left(None, selection).await?.summaries().await
     })?;
     let summaries = BTreeMap::from_iter(summaries);
     Ok(names.iter().map(move |name| summaries.get(name).cloned().unwrap_or_default()))

@@ -88,7 +88,7 @@ impl Extent {
                 selection.times = TimeRange::ALL;
             }
             let mut scan =
-                cluster.persist(|| cluster.client.uncounted_scan(None, selection.clone()))?;
+                cluster.persist(|| cluster.client.scan_what_is_left(None, selection.clone()))?;
             while let Some(block) = cluster.wait(scan.next_block())? {
                 block.ticks().try_for_each(|(_, tick)| give(&tick))?;
             }

@@ -73,9 +73,9 @@ enum Mode<'a> {
     },
     /// Sends the ticks that no earlier feed of the same input has stored.
     SkipOwn,
-    /// Sends every tick within the ranges that the replacement deletes. Outside these ranges, sends
-    /// only the ticks that are not stored yet.
-    Replace { deleted: Arc<Coverage> },
+    /// Sends every tick within the ranges that the replacement stands for. Outside these ranges,
+    /// sends only the ticks that are not stored yet.
+    Replace { sent: Arc<Coverage> },
 }
 
 /// The rows that an earlier attempt has stored, known by their numbers. Only [`Mode::Append`]
@@ -132,7 +132,7 @@ impl<'a> Gate<'a> {
     /// A gate that sends all ticks, and finds out afterwards what they overlap.
     pub(crate) fn open(cluster: Blocking<'a>) -> Self {
         let mut gate = Self { view: Some(cluster.client.view()), ..Self::default() };
-        let cut = cluster.wait(cluster.client.within(CUT_WITHIN).cut());
+        let cut = cluster.wait(cluster.client.within(CUT_WITHIN).allowing_gaps().cut());
         gate.cut = if cluster.gauges.is_stopped() { None } else { gate.note_failure(cut) };
         gate
     }
@@ -163,7 +163,7 @@ impl<'a> Gate<'a> {
     /// Sends all rows within the ranges that `replacement` deletes. A row outside them (a *stray*
     /// row) is sent only if it is not stored yet.
     pub fn replace(&mut self, cluster: Blocking<'a>, replacement: &Replacement) {
-        self.mode = Mode::Replace { deleted: Arc::clone(&replacement.deleted) };
+        self.mode = Mode::Replace { sent: Arc::clone(&replacement.sent) };
         self.comparison = Some(Comparison::new(cluster, Equality::Market));
     }
 
@@ -316,8 +316,8 @@ impl<'a> Gate<'a> {
     ) -> Result<(), OverlapError> {
         if let Some(comparison) = &mut self.comparison {
             let name = &names.texts[tick.symbol as usize];
-            if let Mode::Replace { deleted } = &self.mode
-                && deleted.find(name, tick).is_some()
+            if let Mode::Replace { sent } = &self.mode
+                && sent.find(name, tick).is_some()
             {
                 sending.go_to(tick.sequence);
                 return self.send(sending, names, tick);
@@ -519,7 +519,7 @@ impl<'a> Gate<'a> {
         let mut added = 0;
         for selection in selections {
             let count =
-                async |cut| client.uncounted_scan(cut, selection.clone()).await?.count().await;
+                async |cut| client.scan_what_is_left(cut, selection.clone()).await?.count().await;
             let before = count(Some(cut)).await?;
             let now = count(None).await?;
             stored += now;

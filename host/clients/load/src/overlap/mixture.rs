@@ -191,7 +191,7 @@ impl Before<'_> {
         let later = Selection { table, ..Selection::of(names).during(from_ns..) };
         let mut counts = BTreeMap::<String, u64>::new();
         for cut in self.replaced.into_iter().chain([self.cut]) {
-            let scan = self.client.uncounted_scan(Some(cut), later.clone()).await?;
+            let scan = self.client.scan_what_is_left(Some(cut), later.clone()).await?;
             for (name, summary) in scan.summaries().await? {
                 // The second cut has the ticks of the first one, too.
                 let count = counts.entry(name).or_default();
@@ -221,7 +221,9 @@ impl InputBook<'_> {
         }
         let from_ns = self.span.first_ns.min(self.span.shared_from_ns());
         let times = TimeRange { from_ns, to_ns: TimeRange::NO_END };
-        Ok(Some(self.before.client.scan_book(&self.series, times, self.kind).await?))
+        Ok(Some(
+            self.before.client.allowing_gaps().scan_book(&self.series, times, self.kind).await?,
+        ))
     }
 
     /// Whether another source has ticks within the input's time range, or may continue after it
@@ -233,7 +235,7 @@ impl InputBook<'_> {
             ..Selection::of(&*self.series.symbol).during(self.span.shared_from_ns()..)
         };
         let mut next = Builder::new(Some(self.kind));
-        let old = self.before.client.uncounted_scan(Some(self.before.cut), selection).await?;
+        let old = self.before.client.scan_what_is_left(Some(self.before.cut), selection).await?;
         let within = self.read(old, |tick, _| {
             next.add(tick, &mut |_| ())?;
             // An unmarked best price would pass for a whole book.

@@ -26,6 +26,7 @@ pub use replace::{Ambiguity, Narrowed, Replacement};
 use core::str::FromStr;
 use zepto_client::ClientError;
 use zepto_client::sending::SendError;
+use zepto_cluster::topology::deletions::{UNCOUNTED, in_words};
 use zepto_cluster::view::View;
 use zepto_core::symbols::for_cluster;
 use zepto_core::{PartitionId, Tick};
@@ -139,9 +140,9 @@ pub enum OverlapError {
     Send(#[from] SendError),
     /// The inputs of a replacement lack the levels of this symbol.
     #[error(
-        "the replacement would also delete the levels of `{0}`; name their file too, add {depth} \
+        "the replacement would also delete the levels of `{0}`; name their file too, leave out {depth} \
          if this one has them, or delete them first",
-        depth = Flag::On("depth")
+        depth = Flag::On("best-only")
     )]
     ReplacesLevels(String),
     /// The inputs of a replacement have venues, but not this one.
@@ -178,17 +179,47 @@ pub enum OverlapError {
     Unfinished(String),
     /// The times that an input replaces would be a guess.
     #[error(
-        "it is not clear which times {input} replaces: {why}; nothing was changed; name the \
-         times with {} and {}",
+        "it is not clear which times {input} replaces: {why}; nothing was changed; {} and {} name \
+         the times, which from its first row to its last deletes {}",
         Flag::Named("replace-from"),
-        Flag::Named("replace-to")
+        Flag::Named("replace-to"),
+        in_words(.ticks.unwrap_or(UNCOUNTED))
     )]
     UnclearPeriod {
         /// What messages call the input.
         input: String,
         /// The reason.
         why: Ambiguity,
+        /// The stored ticks of its symbols and kinds from its first row to its last, if known.
+        ticks: Option<u64>,
     },
+    /// A replacement by symbol and time would leave fewer rows at a time than are stored.
+    #[error(
+        "{stored} rows of `{symbol}` are stored at {time}, and the input has only {given}, so rows \
+         would be lost; nothing was changed; give all rows of that time; {} and {} delete a whole \
+         range instead, which from the first row to the last has {in_range} stored rows",
+        Flag::Named("replace-from"),
+        Flag::Named("replace-to")
+    )]
+    FewerRows {
+        /// The symbol.
+        symbol: String,
+        /// The time.
+        time: String,
+        /// The rows of the inputs with this symbol and time.
+        given: u64,
+        /// The stored ones.
+        stored: u64,
+        /// The stored rows of the inputs' symbols, from their first time to their last.
+        in_range: u64,
+    },
+    /// The replaced rows lie between so many others that they need this number of deletions.
+    #[error(
+        "the rows to replace lie in {0} separate places, and one command replaces at most {most}; \
+         nothing was changed; feed them in parts, or together with the rows between them",
+        most = replace::DELETIONS_MAX
+    )]
+    Scattered(usize),
 }
 
 impl OverlapError {

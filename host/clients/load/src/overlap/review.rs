@@ -28,7 +28,8 @@ pub(super) async fn overlapping(
     let columns = ColumnSet(
         ColumnSet::SEQUENCE.0 | ColumnSet::TIME.0 | ColumnSet::KIND.0 | ColumnSet::FLAGS.0,
     );
-    let mut scan = client.uncounted_scan(None, Selection { columns, ..selection.clone() }).await?;
+    let mut scan =
+        client.scan_what_is_left(None, Selection { columns, ..selection.clone() }).await?;
     let view = client.view();
     let mut kinds = BTreeMap::<u8, Tally>::new();
     let mut symbol = None;
@@ -74,7 +75,7 @@ pub(super) async fn added_rows(
     let mut count = 0;
     for selection in selections {
         let selection = Selection { columns, ..selection.clone() };
-        let mut scan = client.uncounted_scan(None, selection).await?;
+        let mut scan = client.scan_what_is_left(None, selection).await?;
         while let Some(block) = scan.next_block().await? {
             count += block.ticks().filter(is_added_row).count() as u64;
         }

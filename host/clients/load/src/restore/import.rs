@@ -295,7 +295,7 @@ impl Import {
 
     /// Symbols of which the cluster has ticks from the same time.
     async fn stored(&self, client: &Client) -> Result<Vec<String>, ClientError> {
-        let rows = client.within(SUMMARY_WITHIN).summaries().await?.rows;
+        let rows = client.within(SUMMARY_WITHIN).allowing_gaps().summaries().await?.rows;
         let known: BTreeMap<(u16, String), Summary> =
             rows.into_iter().map(|(table, name, summary)| ((table, name), summary)).collect();
         let mut by_table = BTreeMap::<u16, Vec<&Total>>::new();
@@ -316,7 +316,7 @@ impl Import {
             if is_nanoseconds(first_ns) {
                 let patient = client.within(SUMMARY_WITHIN);
                 let scan =
-                    patient.uncounted_scan(None, selection.during(first_ns..=last_ns)).await?;
+                    patient.scan_what_is_left(None, selection.during(first_ns..=last_ns)).await?;
                 let within = BTreeMap::from_iter(scan.summaries().await?);
                 totals.retain(|total| self.overlaps(total, within.get(&total.symbol)));
             }

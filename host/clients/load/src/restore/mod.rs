@@ -6,6 +6,7 @@
 
 mod attempt;
 mod import;
+mod losses;
 mod resume;
 pub mod tables;
 
@@ -26,7 +27,7 @@ use zepto_cluster::topology::deletions::Selector;
 use zepto_core::hash::{digest, mix};
 use zepto_core::{ProducerId, Tick};
 use zepto_snapshot::SnapshotError;
-use zepto_snapshot::manifest::{Manifest, Source};
+use zepto_snapshot::manifest::{CarriedLoss, Manifest, Source};
 use zepto_snapshot::read::{Selection, Ticks};
 use zepto_snapshot::totals::Total;
 
@@ -49,6 +50,9 @@ pub struct Restore {
     id: u64,
     /// The feed positions saved in the snapshot. Empty unless the whole snapshot is restored.
     feeds: Vec<FeedPosition>,
+    /// The name of the snapshot, and what it may lack.
+    name: String,
+    losses: Vec<CarriedLoss>,
 }
 
 /// Why not everything was restored.
@@ -60,6 +64,9 @@ pub enum RestoreError {
     /// The cluster issues no symbol ids.
     #[error("no ids for symbols: {0}")]
     Symbols(#[source] ClientError),
+    /// The cluster has not recorded what the snapshot lacks.
+    #[error("the snapshot follows a loss, which cannot be recorded: {0}")]
+    Losses(#[source] ClientError),
     /// Not all ticks were sent or acknowledged.
     #[error(transparent)]
     Send(#[from] SendError),
@@ -123,7 +130,9 @@ impl Restore {
             |it: &&FeedPosition| has_whole_tables && table.is_none_or(|only| only == it.table);
         let feeds = manifest.feeds.iter().filter(is_restored);
         let feeds = feeds.filter(is_of_file).copied().collect();
-        Self { sources, selection, deleted: Vec::new(), id: mix(digest(text.as_bytes())), feeds }
+        let id = mix(digest(text.as_bytes()));
+        let (name, losses) = (manifest.name.clone(), manifest.lacks());
+        Self { sources, selection, deleted: Vec::new(), id, feeds, name, losses }
     }
 
     /// Excludes the ticks that `deleted` selects. They are not sent and get no row number, so a

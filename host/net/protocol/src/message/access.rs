@@ -167,7 +167,7 @@ impl Request {
             | Self::HashAt(_)
             | Self::SilenceOf { .. }
             | Self::SubQuery(_)
-            | Self::RestrictedStep(..)
+            | Self::RestrictedRead(..)
             | Self::Copies
             | Self::Notices
             | Self::SyncNode { .. }
@@ -237,6 +237,7 @@ impl Operation {
             | Self::JournalOn
             | Self::ClearLosses { .. }
             | Self::NoteRestore
+            | Self::NoteLoss(_)
             | Self::DefineTable(_)
             | Self::HistoryOn { .. } => Role::Operator,
             Self::NoteFork { .. } => Role::Node,

@@ -3,7 +3,7 @@
 //! The node carries out each request as if the client had sent it alone, with the same checks of
 //! access. A client can always do without bundles.
 
-use super::{Answer, Gaps, Query, ReadAnswer};
+use super::ReadAnswer;
 use serde::{Deserialize, Serialize};
 use zepto_cluster::topology::deletions::Deletion;
 use zepto_cluster::topology::mixtures::Mixture;
@@ -16,19 +16,10 @@ pub struct Bundle {
     pub table: u16,
     /// The name of the symbol.
     pub symbol: String,
-    /// Whether the reads come between two requests for the gaps of the series.
-    pub with_gaps: bool,
-    /// The reads.
-    pub reads: BundledReads,
-}
-
-/// The reads of a [`Bundle`].
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum BundledReads {
-    /// A query, which any member answers.
-    Query(Query),
-    /// A cut of the series, which only its owner can take, and the first pages of some scans.
-    AtCut(Questions),
+    /// Whether the reads may lack ticks.
+    pub allows_gaps: bool,
+    /// What is read at a new cut of the series, which only its owner can take.
+    pub questions: Questions,
 }
 
 /// What a bundle asks about its cut.
@@ -52,33 +43,6 @@ impl Questions {
         question.times.from_ns = start.from_ns();
         Some(question)
     }
-}
-
-/// The answer to a [`Bundle`].
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct BundleAnswer {
-    /// The gaps, if they were asked for.
-    pub gaps: Option<GapsAround>,
-    /// The answers of the reads.
-    pub reads: BundledAnswers,
-}
-
-/// The gaps of a series before and after some reads.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GapsAround {
-    /// Before the first read.
-    pub before: Gaps,
-    /// After the last one.
-    pub after: Gaps,
-}
-
-/// The answers to the [`BundledReads`] of the same name.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum BundledAnswers {
-    /// To [`BundledReads::Query`].
-    Query(Answer),
-    /// To [`BundledReads::AtCut`]; `None` if the symbol is unknown, or has another owner.
-    AtCut(Option<SeriesAtCut>),
 }
 
 /// A cut of one series, and what was read there.

@@ -24,10 +24,7 @@ mod snapshots;
 mod status;
 
 pub use access::{Restriction, Role, Whoami};
-pub use bundle::{
-    BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, GapsAround, Questions,
-    SeriesAtCut,
-};
+pub use bundle::{BookNotes, Bundle, Questions, SeriesAtCut};
 pub use clients::{AccessEnd, ClientGroup, ClientKey, ClientWork, Clients};
 pub use encoding::{MessageError, VERSION, decode, decode_request, encode};
 pub use history::{
@@ -229,8 +226,8 @@ pub enum Request {
     History(HistoryRequest),
     /// The identity of the sender. It is denied if it lacks this role.
     Whoami(Role),
-    /// A step of a scan that a node passes on for a reader that has only some series.
-    RestrictedStep(Box<(Restriction, zepto_store::reading::Step)>),
+    /// A request that a node passes on for a reader that has only some series.
+    RestrictedRead(Box<(Restriction, ReadRequest)>),
     /// What the node has done in the last minutes.
     Activity,
     /// The number of a producer's last tick in each partition that the node owns.
@@ -286,6 +283,11 @@ pub enum Response {
     /// To a request that the node's program does not know, or not with all its options.
     Unsupported {
         /// What it does not know, and what to do.
+        why: String,
+    },
+    /// To a read whose answer would lack ticks, unless it allows gaps.
+    Gap {
+        /// What is missing, and what to do.
         why: String,
     },
     /// To [`Request::Placement`].
@@ -456,8 +458,8 @@ pub enum Response {
     Links(Links),
     /// To [`Request::Notices`].
     Notices(Box<Notices>),
-    /// To [`Request::Bundle`].
-    Bundle(Box<BundleAnswer>),
+    /// To [`Request::Bundle`]; `None` if the symbol is unknown, or has another owner.
+    Bundle(Option<Box<SeriesAtCut>>),
     /// To [`Request::Tables`].
     Tables(zepto_core::tables::Tables),
     /// To [`Request::Clients`].

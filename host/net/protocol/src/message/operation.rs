@@ -111,6 +111,8 @@ pub enum Operation {
     },
     /// Notes that ticks are restored from a journal, so that feeds do not send them again.
     NoteRestore,
+    /// Records that a snapshot which is being restored lacks ticks.
+    NoteLoss(zepto_cluster::recovery::losses::InheritedLoss),
     /// A node cannot start, because its control log has decisions that the cluster lacks.
     NoteFork {
         /// Its name.

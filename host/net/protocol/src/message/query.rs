@@ -13,6 +13,8 @@ pub struct Query {
     pub ask: QueryKind,
     /// If owners fail, answer without their parts rather than with an error.
     pub partial: bool,
+    /// Answer also if ticks of the answer may be lost.
+    pub allows_gaps: bool,
 }
 
 /// What a query asks for.

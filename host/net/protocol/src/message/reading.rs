@@ -16,6 +16,8 @@ pub enum ReadRequest {
         partitions: Partitions,
         /// For a partial answer, the log may confirm the owner in place of a silent replica.
         is_partial: bool,
+        /// Whether the reader takes a cut of partitions whose ticks are still being restored.
+        allows_gaps: bool,
     },
     /// A page of a scan.
     Step(Step),
@@ -47,6 +49,8 @@ pub enum ReadAnswer {
         /// All copies have the ticks below these sequences.
         #[serde(with = "zepto_core::packed")]
         ends: Vec<End>,
+        /// Those of the partitions that may have lost ticks.
+        lost: Partitions,
     },
     /// To [`ReadRequest::Step`].
     Step(Result<Box<Page>, StepError>),
@@ -65,6 +69,8 @@ pub enum ReadAnswer {
         next: u32,
         /// The ids below this one exist.
         issued: u32,
+        /// Whether the node has failed to catch up with the log, so that later ids may exist.
+        may_be_stale: bool,
     },
 }
 

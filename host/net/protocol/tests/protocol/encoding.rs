@@ -26,6 +26,7 @@ fn truncated_messages_are_refused() {
             of: SeriesQuery::Bars { interval_ns: 60, kinds: KindSet::TRADES, limit: 10 },
         },
         partial: true,
+        allows_gaps: false,
     });
     let bytes = request.encode();
     assert_eq!(Request::decode(&bytes), Ok(request));

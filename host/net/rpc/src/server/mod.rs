@@ -11,6 +11,7 @@ pub(crate) mod drain;
 pub(crate) mod handler;
 pub(crate) mod role;
 pub(crate) mod session;
+pub(crate) mod users;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -41,6 +42,7 @@ use crate::server::drain::DrainReport;
 use crate::server::handler::{Admission, Handler, PeerInfo};
 use crate::server::role::ServerRole;
 use crate::server::session::{Session, Stage};
+use crate::server::users::Stranger;
 
 /// The reason for refusing peers while the server stops.
 const STOPPING: &str = "this node is stopping; try another";
@@ -318,6 +320,7 @@ async fn serve_connection<H: Handler>(
     let _open = Open::new(&shared.tally);
     let config = Arc::clone(&shared.config);
     let mut connection = NewConnection {
+        own: stream.local_addr().unwrap_or(address),
         wire: Wire::new(stream),
         reader: FrameReader::new(config.payload_bytes_max),
         address,
@@ -366,6 +369,8 @@ struct NewConnection {
     wire: Wire,
     reader: FrameReader,
     address: SocketAddr,
+    /// The address to which the peer has connected.
+    own: SocketAddr,
     id: u64,
 }
 
@@ -402,6 +407,15 @@ impl NewConnection {
                 return Err(None);
             }
         };
+        if let Some(users) = &config.users
+            && let Err(stranger) = users.check(address, self.own).await
+        {
+            let is_known = matches!(stranger, Stranger::User(_));
+            let reason = if is_known { HelloRefusal::Denied } else { HelloRefusal::NotReady };
+            tracing::info!(%address, %stranger, "peer refused");
+            tally.turned_away(TurnedAway::Refused(reason));
+            return Err(Some((reason, stranger.to_string())));
+        }
         let is_client = hello.identity.role == Role::Client;
         let permit = is_client.then(|| Arc::clone(&shared.clients).try_acquire_owned());
         let Ok(permit) = permit.transpose() else {

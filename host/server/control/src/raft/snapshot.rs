@@ -79,6 +79,8 @@ fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u
     append(&mut bytes, &(&*placement.unkept, &placement.recovery.forks))?;
     append(&mut bytes, &(&topology.writers.sessions, &*topology.mixtures))?;
     append(&mut bytes, &(&placement.spaces, &*topology.tables))?;
+    let extents = Vec::from_iter(placement.recovery.losses.iter().map(|loss| &loss.extent));
+    append(&mut bytes, &(extents, &placement.recovery.unsynced))?;
     Ok(bytes)
 }
 

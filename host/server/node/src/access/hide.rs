@@ -54,6 +54,9 @@ impl Caller {
                 for partition in &mut load.partitions {
                     partition.symbols.retain(|it| has(it.table, &it.symbol));
                 }
+                if !own.is_none() {
+                    load.partitions.retain(|it| !it.symbols.is_empty());
+                }
             }
             Response::Read(ReadAnswer::Find(ids)) => {
                 ids.iter_mut().for_each(|id| *id = id.filter(has_id));

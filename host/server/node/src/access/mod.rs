@@ -87,9 +87,6 @@ pub(crate) fn open(
         secret = secret.with_tls(certificates, config.tls.mode.unwrap_or_default());
     }
     let path = config.access_file.clone();
-    if path.is_none() && certificates.is_none() {
-        return Ok((Some(secret), None));
-    }
     let mut directory = Directory::default();
     if let Some(path) = &path {
         directory = read(path, &directory)?.unwrap_or_default();
@@ -151,7 +148,9 @@ pub(crate) fn unchecked() -> Whoami {
 impl Access {
     /// Follows the files, ends logins, and writes the audit log. Never returns.
     pub async fn run(self: Arc<Self>) {
-        self.note_changes(&Directory::default(), &self.directory.load());
+        if self.has_logins() {
+            self.note_changes(&Directory::default(), &self.directory.load());
+        }
         let reading = async {
             loop {
                 sleep(CHECK_EVERY).await;
@@ -171,6 +170,12 @@ impl Access {
             }
         };
         tokio::join!(reading, checking, self.audit.run(&self.joined));
+    }
+
+    /// Whether it knows more than the cluster secret. If not, it only ends the connections and
+    /// lanes of a key that is removed.
+    pub fn has_logins(&self) -> bool {
+        self.path.is_some() || self.certificates.is_some()
     }
 
     /// The key with an id. For an unknown one it reads the file, so a new key works at once.

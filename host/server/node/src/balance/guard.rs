@@ -51,7 +51,7 @@ impl Calls {
 
     /// Runs a call while its mark exists.
     async fn marked<T>(&self, call: &Call, events: impl Future<Output = T>) -> io::Result<T> {
-        self.with_mark(call, |mark| fs::write(mark, "")).await?;
+        self.with_mark(call, |mark| zepto_private::write(mark, "")).await?;
         let result = events.await;
         if let Err(error) = self.with_mark(call, fs::remove_file).await {
             tracing::warn!(%error, "cannot remove the mark of a call of the strategy");

@@ -10,7 +10,7 @@ use zepto_core::size::Size;
 #[serde(deny_unknown_fields, default)]
 pub struct HistoryConfig {
     /// Whether a cluster that this node founds keeps history. By default it does if it has a
-    /// journal, unless the node is embedded or has retention.
+    /// journal, unless the node has retention.
     pub enabled: Option<bool>,
     /// Bytes of checkpoints from which ticks are refused.
     pub max_bytes: Option<Size>,
@@ -38,8 +38,7 @@ impl Default for HistoryConfig {
 impl Config {
     /// Whether a cluster that this node founds keeps history.
     pub(crate) fn founds_with_history(&self) -> bool {
-        self.founds_with_journal()
-            && self.history.enabled.unwrap_or(!self.embedded && !self.has_retention())
+        self.founds_with_journal() && self.history.enabled.unwrap_or(!self.has_retention())
     }
 
     /// The folder for the images of books, if the node keeps any in files.

@@ -10,8 +10,8 @@ use zepto_core::size::Size;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct JournalConfig {
-    /// Whether a cluster that this node founds keeps journals. By default it does, unless the node
-    /// is embedded or automatic restore is off.
+    /// Whether a cluster that this node founds keeps journals. By default it does, unless automatic
+    /// restore is off.
     pub enabled: Option<bool>,
     /// The folder, which no other node may use. If it is missing, `journal` in the data directory.
     pub dir: Option<PathBuf>,
@@ -34,8 +34,7 @@ impl Config {
     /// Whether a cluster that this node founds keeps journals.
     pub(crate) fn founds_with_journal(&self) -> bool {
         self.journal.enabled.unwrap_or(
-            self.history.enabled == Some(true)
-                || !self.embedded && self.snapshots.restore != RestorePolicy::Never,
+            self.history.enabled == Some(true) || self.snapshots.restore != RestorePolicy::Never,
         )
     }
 

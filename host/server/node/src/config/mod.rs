@@ -81,6 +81,11 @@ pub struct Config {
     pub zone: String,
     /// Allows addresses that other machines can reach without authentication.
     pub insecure_bind: bool,
+    /// The users that a node without a secret serves on loopback, besides its own, its group and
+    /// root.
+    pub allow_users: Vec<String>,
+    /// The names under which an admin port on loopback answers, besides `localhost` and addresses.
+    pub allow_hosts: Vec<String>,
     /// Allows native plugins, which are trusted code.
     pub allow_native: bool,
     /// Nodes, including this one, that discovery must find before they found a new cluster.
@@ -211,6 +216,8 @@ impl Default for Config {
             weight: None,
             zone: String::new(),
             insecure_bind: false,
+            allow_users: Vec::new(),
+            allow_hosts: Vec::new(),
             allow_native: false,
             expect: None,
             join_timeout_ms: 10_000,

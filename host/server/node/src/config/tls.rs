@@ -29,6 +29,17 @@ impl TlsConfig {
 }
 
 impl Config {
+    /// Whether the node knows more identities than the cluster secret, or has a certificate.
+    pub(crate) fn has_logins(&self) -> bool {
+        self.access_file.is_some() || self.tls.cert.is_some()
+    }
+
+    /// The users that a port at this address serves; `None` if it does not ask who connects.
+    pub(crate) fn local_users(&self, bound: std::net::SocketAddr) -> Option<zepto_rpc::LocalUsers> {
+        let asks = self.secret_file.is_none() && bound.ip().is_loopback();
+        asks.then(|| zepto_rpc::LocalUsers::and(&self.allow_users))
+    }
+
     pub(crate) fn tls_files(&self) -> Option<TlsFiles> {
         let TlsConfig { cert, key, ca, crl, mode } = self.tls.clone();
         let address = if self.advertise.is_empty() { &self.listen } else { &self.advertise };

@@ -16,7 +16,7 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 pub(super) struct Location {
     pub dir: PathBuf,
-    data_dir: PathBuf,
+    pub data_dir: PathBuf,
     is_configured: bool,
     folder: Arc<Folder>,
 }
@@ -126,7 +126,7 @@ impl Location {
         if fs::read_to_string(&note).is_ok_and(|noted| noted == text) {
             return Ok(());
         }
-        let written = File::create(&note).and_then(|mut file| {
+        let written = zepto_private::create(&note).and_then(|mut file| {
             file.write_all(text.as_bytes())?;
             file.sync_all()?;
             File::open(&self.data_dir)?.sync_all()

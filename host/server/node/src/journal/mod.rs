@@ -6,6 +6,7 @@
 //! * [`workers`]: the threads that write it.
 //! * [`watch`]: begins it when the cluster switches journals on, and reacts when its disk fails.
 //! * [`sync`]: waits until the ticks of a node, or of the cluster, are on the disks.
+//! * [`unsynced`]: knows the event times that a power cut would take.
 //! * [`files`]: notices files that were removed or replaced. [`verify`] finds damaged ones.
 //! * [`report`]: tells the log about its disk.
 //! * [`offline`]: reads it without the node. [`restore`] sends a cluster the ticks that it lacks.
@@ -19,6 +20,7 @@ pub(crate) mod report;
 pub(crate) mod restore;
 pub(crate) mod start;
 pub(crate) mod sync;
+mod unsynced;
 pub(crate) mod verify;
 pub(crate) mod watch;
 mod workers;

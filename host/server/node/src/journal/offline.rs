@@ -286,7 +286,14 @@ fn scan(
 ) -> Result<(), OfflineError> {
     let question = Question { table, times: TimeRange::ALL, kinds: KindSet::ALL, wanted };
     let rows_max = BLOCK_ROWS_MAX as u32;
-    let mut step = Step { question, index: 0, parts: parts.to_vec(), cursor: None, rows_max };
+    let mut step = Step {
+        question,
+        index: 0,
+        parts: parts.to_vec(),
+        cursor: None,
+        rows_max,
+        allows_gaps: true,
+    };
     while !step.parts.is_empty() {
         let page = reading::read(&step, |_| Ok((reader, Epoch(0))))??;
         step.parts.drain(..page.done as usize);

@@ -7,6 +7,7 @@
 use super::NodeJournal;
 use super::error::OpenError;
 use super::names::Replayed;
+use super::unsynced;
 use super::workers::Workers;
 use crate::config::Config;
 use crate::context::{Joined, Local};
@@ -22,10 +23,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
-use zepto_cluster::recovery::RecoveryStep;
+use zepto_cluster::recovery::{RecoveryStep, Unsynced};
 use zepto_cluster::topology::journals::{JournalStep, Offer};
 use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::NodeId;
+use zepto_core::env::Env;
+use zepto_core::journaled;
 use zepto_core::limits::PROPOSE_MS;
 use zepto_journal::{Found, Journal, Parts, Recovered, Setup};
 use zepto_store::Prefaulted;
@@ -268,6 +271,10 @@ impl NodeJournal {
                 let step = RecoveryStep::NewLog(node, incarnation);
                 propose(log, Command::Recovery(Box::new(step)), until).await?;
             }
+            if let Some(told) = self.lost_by_power_cut() {
+                let step = RecoveryStep::Unsynced(node, incarnation, told);
+                propose(log, Command::Recovery(Box::new(step)), until).await?;
+            }
             if starting.has_new_log {
                 offer.copies.iter_mut().for_each(|copy| copy.settled = 1);
                 holed.iter_mut().for_each(|copy| copy.settled = 1);
@@ -291,8 +298,30 @@ impl NodeJournal {
         failure: &NodeFailure,
     ) -> Result<(), StartError> {
         let Some(journal) = self.journal.get() else { return Ok(()) };
+        let by_shard = self.with_witnesses(by_shard, &local.env);
         let started = self.workers.start(journal, by_shard, &joined.shards, &local.env, failure);
         started.map_err(|error| StartError::system("a thread", error))
+    }
+
+    /// Has the writers keep the times of their unsynced ticks. A full disk must not stop the start.
+    pub(super) fn with_witnesses(&self, mut all: Vec<Workers>, env: &Arc<dyn Env>) -> Vec<Workers> {
+        match unsynced::begin(&self.location.data_dir, self.incarnation, all.len(), env) {
+            Ok(times) => all.iter_mut().zip(times).for_each(|(to, it)| to.writer.set_witness(it)),
+            Err(error) => tracing::warn!(%error, "a power cut would count as a loss at all times"),
+        }
+        all
+    }
+
+    /// What the last incarnation may have lost, if it has ended in a power cut.
+    fn lost_by_power_cut(&self) -> Option<Unsynced> {
+        let journal = self.journal.get().filter(|journal| !journal.was_copied())?;
+        let told = unsynced::read(&self.location.data_dir)?;
+        let short = (told.incarnation, journaled::Condition::Short);
+        journal
+            .incarnations()
+            .iter()
+            .any(|it| (it.incarnation, it.condition) == short)
+            .then_some(told)
     }
 }
 

@@ -167,6 +167,7 @@ async fn switch_on(
     };
     let (recorders, by_shard): (Vec<_>, Vec<_>) = parts.into_iter().map(split).unzip();
     let journal = own.journal.get().ok_or(SwitchError::NotOpen)?;
+    let by_shard = own.with_witnesses(by_shard, env);
     let started = own.workers.start(journal, by_shard, &joined.shards, env, failure);
     started.map_err(SwitchError::Thread)?;
     for (port, recorder) in joined.shards.iter().zip(recorders) {

@@ -104,7 +104,7 @@ impl Observer {
         let logs = tokio::task::spawn_blocking(move || forked_logs(&data_dir)).await;
         // A directory that cannot be read ends the node anyway.
         let logs = logs.into_iter().flatten().flatten();
-        let access = self.local.access.as_ref();
+        let access = self.local.access.as_ref().filter(|access| access.has_logins());
         let ends = access.iter().flat_map(|access| access.ends());
         let waiting = joined.shards.iter().map(|port| port.counters().waiting_producers);
         // A node that stops lets its lanes wait.

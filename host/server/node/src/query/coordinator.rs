@@ -350,7 +350,7 @@ mod tests {
     }
 
     fn everything(partial: bool) -> Query {
-        Query { ask: QueryKind::Summary, partial }
+        Query { ask: QueryKind::Summary, partial, allows_gaps: false }
     }
 
     fn within(time_ms: u64) -> Instant {

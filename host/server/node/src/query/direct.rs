@@ -9,6 +9,7 @@ use super::owner::{Owner, Scan};
 use crate::access::{Caller, Permit, Use};
 use crate::context::Joined;
 use crate::shards::port_of;
+use crate::snapshots::Snapshots;
 use crate::start_error::StartError;
 use crate::tasks::Tasks;
 use std::io;
@@ -57,6 +58,7 @@ struct Begun {
 
 struct Server {
     owner: Owner,
+    snapshots: Arc<Snapshots>,
     env: Arc<dyn Env>,
     poller: Arc<Poller>,
     new: Receiver<Connection>,
@@ -67,6 +69,7 @@ impl DirectQueries {
     /// Starts the thread.
     pub fn start(
         joined: &Joined,
+        snapshots: Arc<Snapshots>,
         env: Arc<dyn Env>,
         idle: IdlePolicy,
         tasks: &mut Tasks,
@@ -78,6 +81,7 @@ impl DirectQueries {
         let (sender, new) = sync_channel(DIRECT_CONNECTIONS_MAX);
         let mut server = Server {
             owner: Owner::of(joined, Images::new(None, Arc::default())),
+            snapshots,
             env,
             poller: Arc::clone(&poller),
             new,
@@ -129,7 +133,12 @@ impl DirectQueries {
 
 impl Connection {
     /// Takes a query, and answers it once it is confirmed. Returns how many of the two it did.
-    fn serve(&mut self, owner: &Owner, poller: &Arc<Poller>) -> Result<usize, LaneEnd> {
+    fn serve(
+        &mut self,
+        owner: &Owner,
+        snapshots: &Snapshots,
+        poller: &Arc<Poller>,
+    ) -> Result<usize, LaneEnd> {
         if self.own.as_ref().is_some_and(Permit::has_ended) {
             return Err(LaneEnd::Dropped);
         }
@@ -141,7 +150,7 @@ impl Connection {
             if self.query.is_some() || self.notes.take().is_some() {
                 return Err(LaneEnd::Protocol("a query before the last answer".into()));
             }
-            self.query = begin(&note, self.own.as_ref(), owner, poller);
+            self.query = begin(&note, self.own.as_ref(), owner, snapshots, poller);
             if self.query.is_none() {
                 self.answer(None)?;
             }
@@ -161,7 +170,13 @@ impl Connection {
     }
 }
 
-fn begin(note: &[u8], own: Option<&Permit>, owner: &Owner, poller: &Arc<Poller>) -> Option<Begun> {
+fn begin(
+    note: &[u8],
+    own: Option<&Permit>,
+    owner: &Owner,
+    snapshots: &Snapshots,
+    poller: &Arc<Poller>,
+) -> Option<Begun> {
     let QueryKind::Series { table, symbol, range, of } = message::decode_request(note).ok()? else {
         return None;
     };
@@ -174,6 +189,9 @@ fn begin(note: &[u8], own: Option<&Permit>, owner: &Owner, poller: &Arc<Poller>)
     let partition = view.partition(table, id);
     let is_own = view.owner(partition)?.id == owner.me && view.destination(partition) != OFFLINE;
     if !is_own || !matches!(of, SeriesQuery::Last(_) | SeriesQuery::UnconfirmedLast(_)) {
+        return None;
+    }
+    if !snapshots.lacks(Some(partition)).is_empty() {
         return None;
     }
     let (scan, needs_confirmation) =
@@ -201,16 +219,18 @@ impl Agent for Server {
     fn work(&mut self, now: Nanos) -> usize {
         let mut work = 0;
         self.connections.extend(self.new.try_iter());
-        self.connections.retain_mut(|one| match one.serve(&self.owner, &self.poller) {
-            Ok(0) => now.since(*one.used.get_or_insert(now)) < IDLE_MAX,
-            Ok(done) => {
-                work += done;
-                one.used = Some(now);
-                true
-            }
-            Err(end) => {
-                tracing::debug!(%end, "a connection for direct queries has ended");
-                false
+        self.connections.retain_mut(|one| {
+            match one.serve(&self.owner, &self.snapshots, &self.poller) {
+                Ok(0) => now.since(*one.used.get_or_insert(now)) < IDLE_MAX,
+                Ok(done) => {
+                    work += done;
+                    one.used = Some(now);
+                    true
+                }
+                Err(end) => {
+                    tracing::debug!(%end, "a connection for direct queries has ended");
+                    false
+                }
             }
         });
         work

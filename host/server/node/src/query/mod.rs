@@ -10,6 +10,7 @@ mod coordinator;
 mod direct;
 mod gather;
 mod images;
+pub(crate) mod lacks;
 mod owner;
 mod partial;
 mod scan;

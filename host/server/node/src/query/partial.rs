@@ -55,6 +55,10 @@ impl Owner {
     /// [`Self::confirmed_view`].
     pub fn ends_in(&self, view: &View, asked: &Partitions) -> ReadAnswer {
         let ends = cut::ends(view, self.me, asked, |id| port_of(&self.shards, id).reader());
-        ReadAnswer::Ends { index: view.index(), ends: cut::with_base_epochs(view, &ends) }
+        ReadAnswer::Ends {
+            index: view.index(),
+            ends: cut::with_base_epochs(view, &ends),
+            lost: Partitions::default(),
+        }
     }
 }

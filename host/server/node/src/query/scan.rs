@@ -20,7 +20,11 @@ impl Owner {
     pub async fn ends(&self, partitions: &Partitions) -> Result<ReadAnswer, HandlerError> {
         let view = self.state.view();
         let ends = confirmed_ends(&self.shards, &view, self.me, partitions).await?;
-        Ok(ReadAnswer::Ends { index: view.index(), ends: cut::with_base_epochs(&view, &ends) })
+        Ok(ReadAnswer::Ends {
+            index: view.index(),
+            ends: cut::with_base_epochs(&view, &ends),
+            lost: Partitions::default(),
+        })
     }
 
     /// The encoded page of a scan, with the names of its symbols.

@@ -66,6 +66,17 @@ impl EmptiedPartitions {
         }
     }
 
+    /// Spares the symbols that come after the losses so far. `count` is asked once they are noted.
+    pub(crate) fn count_symbols(&self, count: impl FnOnce() -> u32) {
+        let Some(newest) = self.0.locked().last.front().map(|loss| loss.index) else { return };
+        let symbols = count();
+        for loss in &mut self.0.locked().last {
+            if loss.index <= newest && loss.extent.symbols.is_none() {
+                Arc::make_mut(loss).extent.symbols = Some(symbols);
+            }
+        }
+    }
+
     /// Forgets the losses before an entry of the log. A new node reads all earlier entries at once,
     /// and would report an old loss as a loss of today.
     pub(crate) fn forget_before(&self, index: u64) {
@@ -90,7 +101,8 @@ impl EmptiedPartitions {
     /// The losses that only shortened partitions, whether seen by this node or recorded in the log.
     pub(crate) fn shortened(&self, placement: &Placement) -> Vec<Emptied> {
         let mut all = self.recorded(placement);
-        let seen = self.all().into_iter().filter(|one| !all.contains(one));
+        let key = |loss: &Loss| (loss.index, loss.is_shortened);
+        let seen = self.all().into_iter().filter(|one| all.iter().all(|it| key(it) != key(one)));
         all.extend(Vec::from_iter(seen.map(Arc::unwrap_or_clone)));
         all.iter().filter(|loss| loss.is_shortened).map(report).collect()
     }

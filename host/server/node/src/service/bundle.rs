@@ -5,8 +5,7 @@ use zepto_core::PartitionId;
 use zepto_core::Refusal;
 use zepto_core::limits::{BUNDLE_QUESTIONS_MAX, BUNDLE_ROWS_MAX};
 use zepto_protocol::message::{
-    BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, Gaps, GapsAround, Questions,
-    ReadAnswer, ReadRequest, Request, Response, SeriesAtCut,
+    BookNotes, Bundle, Questions, ReadAnswer, ReadRequest, Request, Response, SeriesAtCut,
 };
 use zepto_rpc::HandlerError;
 use zepto_store::reading::{Part, Question, Step};
@@ -22,21 +21,9 @@ pub(super) trait Asked: Sync {
 
 /// The encoded answer. It fails like the first of its requests that fails.
 pub(super) async fn answer(node: &impl Asked, bundle: Bundle) -> Result<Vec<u8>, HandlerError> {
-    let Bundle { table, symbol, with_gaps, reads } = bundle;
-    let series = Series { node, table, symbol };
-    let before = if with_gaps { Some(series.gaps().await?) } else { None };
-    let reads = match reads {
-        BundledReads::Query(query) => match series.ask(Request::Query(query)).await? {
-            Response::Answer(answer) => BundledAnswers::Query(answer),
-            _ => return Err(mismatch()),
-        },
-        BundledReads::AtCut(questions) => BundledAnswers::AtCut(series.at_cut(&questions).await?),
-    };
-    let gaps = match before {
-        Some(before) => Some(GapsAround { before, after: series.gaps().await? }),
-        None => None,
-    };
-    Ok(Response::Bundle(Box::new(BundleAnswer { gaps, reads })).encode())
+    let Bundle { table, symbol, allows_gaps, questions } = bundle;
+    let read = Series { node, table, symbol, allows_gaps }.at_cut(&questions).await?;
+    Ok(Response::Bundle(read.map(Box::new)).encode())
 }
 
 /// The series of a bundle.
@@ -44,6 +31,7 @@ struct Series<'a, N> {
     node: &'a N,
     table: u16,
     symbol: String,
+    allows_gaps: bool,
 }
 
 impl<N: Asked> Series<'_, N> {
@@ -54,13 +42,12 @@ impl<N: Asked> Series<'_, N> {
 
     async fn read(&self, request: ReadRequest) -> Result<ReadAnswer, HandlerError> {
         let response = self.ask(Request::Read(request)).await?;
-        if let Response::Read(answer) = response { Ok(answer) } else { Err(mismatch()) }
-    }
-
-    async fn gaps(&self) -> Result<Gaps, HandlerError> {
-        let series = Some((self.table, self.symbol.clone()));
-        let response = self.ask(Request::Gaps { series }).await?;
-        if let Response::Gaps(gaps) = response { Ok(gaps) } else { Err(mismatch()) }
+        match response {
+            Response::Read(answer) => Ok(answer),
+            // The client may not need this answer. If it does, it asks again and is told.
+            Response::Gap { why } => Err(HandlerError::Unknown(why)),
+            _ => Err(mismatch()),
+        }
     }
 
     async fn at_cut(&self, questions: &Questions) -> Result<Option<SeriesAtCut>, HandlerError> {
@@ -73,12 +60,21 @@ impl<N: Asked> Series<'_, N> {
         }
         let partition = self.node.partition(self.table, symbol)?;
         let partitions = [partition].into_iter().collect();
-        let cut = self.read(ReadRequest::Ends { partitions, is_partial: false }).await?;
-        let ReadAnswer::Ends { index, ends } = cut else { return Err(mismatch()) };
+        let allows_gaps = self.allows_gaps;
+        let cut = ReadRequest::Ends { partitions, is_partial: false, allows_gaps };
+        let cut = self.read(cut).await?;
+        let ReadAnswer::Ends { index, ends, .. } = cut else { return Err(mismatch()) };
         let [end] = ends[..] else { return Ok(None) };
         let read = |question: Question| {
             let parts = vec![Part { end, symbols: Some(vec![symbol]) }];
-            let step = Step { question, index, parts, cursor: None, rows_max: BUNDLE_ROWS_MAX };
+            let step = Step {
+                question,
+                index,
+                parts,
+                cursor: None,
+                rows_max: BUNDLE_ROWS_MAX,
+                allows_gaps,
+            };
             self.read(ReadRequest::Step(step))
         };
         let mut pages = Vec::new();

@@ -40,8 +40,12 @@ pub(super) async fn check(
     let placement = view.placement();
     // Merged losses have no index.
     let is_later = |index: u64| index == 0 || index > writer.token.0;
-    let losses: Vec<&Loss> =
-        placement.recovery.losses.iter().filter(|it| is_later(it.index)).collect();
+    let losses: Vec<&Loss> = placement
+        .recovery
+        .losses
+        .iter()
+        .filter(|it| is_later(it.index) && it.extent.snapshot.is_none())
+        .collect();
     at_risk.retain(|partition, _| losses.iter().any(|loss| loss.partitions.contains(*partition)));
     if at_risk.is_empty() {
         return Ok(());

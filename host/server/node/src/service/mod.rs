@@ -5,11 +5,13 @@
 
 mod bundle;
 pub(crate) mod feeds;
+mod gaps;
+pub(crate) mod hidden_ends;
 mod lost_position;
 mod mixtures;
 pub(crate) mod operate;
 pub(crate) mod placement;
-pub(crate) mod reading;
+mod reading;
 pub(crate) mod refusal;
 pub(crate) mod symbols;
 mod tables;
@@ -197,9 +199,9 @@ impl Service {
             Request::Placement(request) => {
                 return Ok(self.placements.answer(log()?.state(), request, deadline).await);
             }
-            Request::Query(query) => return self.parts()?.queries.answer(query, deadline).await,
+            Request::Query(query) => return gaps::query(self.parts()?, query, deadline).await,
             Request::Read(request) => {
-                return reading::answer(self.parts()?, request, call).await;
+                return reading::answer(self.parts()?, request, call.restriction(), call).await;
             }
             Request::ReadAt(node, request) => {
                 return reading::forward(self.parts()?, peers, node, request, call).await;
@@ -318,9 +320,9 @@ impl Service {
             Request::SubQuery(part) => {
                 Response::PartialResult(self.parts()?.queries.answer_part(part, deadline).await?)
             }
-            Request::RestrictedStep(step) => {
-                let (restriction, step) = *step;
-                return self.parts()?.queries.page(restriction, step, deadline).await;
+            Request::RestrictedRead(read) => {
+                let (own, request) = *read;
+                return reading::answer(self.parts()?, request, Some(&own), call).await;
             }
             Request::NoteSecondCluster(second) => {
                 if second.second != joined()?.cluster || second.node != local.name {
@@ -379,6 +381,10 @@ struct Call<'a> {
 }
 
 impl Call<'_> {
+    fn restriction(&self) -> Option<&zepto_protocol::message::Restriction> {
+        self.caller.as_ref().and_then(Caller::restriction)
+    }
+
     fn opener(&self) -> Opener {
         Opener::new(self.peer, self.caller.as_ref())
     }

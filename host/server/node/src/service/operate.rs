@@ -168,6 +168,9 @@ fn command_of(
         Operation::ClearLosses { index } => {
             Command::Recovery(Box::new(RecoveryStep::Clear(*index)))
         }
+        Operation::NoteLoss(loss) => {
+            Command::Recovery(Box::new(RecoveryStep::Inherit(loss.clone())))
+        }
         Operation::NoteRestore => Command::Recovery(Box::new(RecoveryStep::Restore)),
         Operation::NoteFork { node, dir } => {
             let &Member { id, incarnation, .. } = member(placement, node)?;

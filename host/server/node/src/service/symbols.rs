@@ -118,12 +118,11 @@ pub(crate) async fn list(
     issued: Option<u32>,
     within: Duration,
 ) -> Result<ReadAnswer, HandlerError> {
-    match issued {
-        Some(issued) if issued > log.state().symbols_len() => catch_up(log, within).await?,
-        Some(_) => {}
-        // Without a leader no name is issued, so this node's list is as good as any.
-        None => drop(catch_up(log, within / 2).await),
+    if issued > Some(log.state().symbols_len()) {
+        catch_up(log, within).await?;
     }
+    // A cluster without a leader issues no name, so this list may be whole. The reader finds out.
+    let may_be_stale = issued.is_none() && catch_up(log, within / 2).await.is_err();
     Ok(log.state().with_topology(|topology| {
         let all = &topology.symbols;
         let mut symbols = Vec::new();
@@ -134,7 +133,7 @@ pub(crate) async fn list(
             symbols.extend(name.map(|name| (next, name.to_owned())));
             next += 1;
         }
-        ReadAnswer::List { symbols, next, issued: all.len() }
+        ReadAnswer::List { symbols, next, issued: all.len(), may_be_stale }
     }))
 }
 

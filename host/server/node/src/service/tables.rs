@@ -7,8 +7,9 @@ use zepto_control::ControlLog;
 use zepto_protocol::message::Response;
 use zepto_rpc::HandlerError;
 
-/// The names that this node has applied. If they are to be current, it first catches up with the
-/// log.
+/// The definitions of tables. The node first catches up with the log. Unless they must be current,
+/// it also answers without a leader: then nothing new is defined, or this node is cut off and can
+/// confirm no read of ticks either.
 pub(crate) async fn known(
     log: &Log,
     is_current: bool,
@@ -16,6 +17,8 @@ pub(crate) async fn known(
 ) -> Result<Response, HandlerError> {
     if is_current {
         catch_up(log, within / 2).await?;
+    } else if log.leader().is_some() {
+        drop(catch_up(log, within / 4).await);
     }
     Ok(Response::Tables(log.state().with_topology(|topology| (*topology.tables).clone())))
 }

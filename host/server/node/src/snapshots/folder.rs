@@ -75,7 +75,7 @@ impl Notes {
         let _turn = self.writing.locked();
         let bytes = serde_json::to_vec(&*self.kept.locked())?;
         let draft = self.path.with_extension("new");
-        let mut file = File::create(&draft)?;
+        let mut file = zepto_private::create(&draft)?;
         file.write_all(&bytes)?;
         file.sync_all()?;
         fs::rename(&draft, &self.path)?;

@@ -153,6 +153,7 @@ impl Snapshots {
         };
         work.stop().await;
         let parts = vec![work.part(&self.name)];
+        let losses = self.carried_losses();
         let manifest = Manifest {
             format: FORMAT,
             name,
@@ -168,7 +169,8 @@ impl Snapshots {
             feeds,
             writer: Some(writer),
             numbers,
-            follows_loss: !self.gaps(None).lost.is_empty(),
+            follows_loss: !losses.is_empty(),
+            losses,
             tables: self.tables(),
         };
         blocking(move || {

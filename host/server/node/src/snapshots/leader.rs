@@ -265,8 +265,13 @@ async fn gather(
     }
     let partitions = placement.assignments.len() as u32;
     let manifest = Manifest::of(snapshot.header()?, snapshots.cluster, partitions, all, round)?;
-    let follows_loss = !snapshots.gaps(None).lost.is_empty();
-    Some(Manifest { follows_loss, tables: snapshots.tables(), ..manifest })
+    let losses = snapshots.carried_losses();
+    Some(Manifest {
+        follows_loss: !losses.is_empty(),
+        losses,
+        tables: snapshots.tables(),
+        ..manifest
+    })
 }
 
 #[cfg(test)]

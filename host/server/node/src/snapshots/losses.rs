@@ -2,6 +2,7 @@
 
 use super::Snapshots;
 use crate::log::{propose_note, wait};
+use crate::query::lacks::Lacks;
 use crate::replication::emptied::report;
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -15,6 +16,7 @@ use zepto_core::PartitionId;
 use zepto_core::limits::LOSS_REPORTED_MS;
 use zepto_core::partitions::Partitions;
 use zepto_protocol::message::{Gaps, RecoveryReport};
+use zepto_snapshot::manifest::CarriedLoss;
 
 /// Longest time between two checks for losses.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -65,6 +67,11 @@ impl Sight {
         })
     }
 
+    fn returning(&self) -> Partitions {
+        let awaited = self.view.placement().auto_restores.awaited().map(|(partition, _)| partition);
+        awaited.filter(|partition| self.is_returning(*partition)).collect()
+    }
+
     /// The partitions whose ticks have not all been restored since an entry emptied them.
     fn lost<'a>(&'a self, one: &'a Loss) -> impl Iterator<Item = PartitionId> + 'a {
         one.partitions.iter().filter(move |partition| {
@@ -74,8 +81,8 @@ impl Sight {
         })
     }
 
-    /// The losses of one partition or of all, the newest first. A partition counts only once.
-    /// Those that the log does not record end after `age_ms`.
+    /// The losses of one partition or of all, the newest first. Those that the log does not record
+    /// end after `age_ms`.
     fn losses(&self, of: Option<PartitionId>, age_ms: u64) -> Vec<Loss> {
         let since = self.view.placement().records_since().unwrap_or(u64::MAX);
         let narrowed = |one: &Loss, partitions: Partitions| {
@@ -84,17 +91,26 @@ impl Sight {
             is_lost.then(|| Loss { partitions, ticks, ..one.clone() })
         };
         let is_concerned = |one: &&Loss| of.is_none_or(|of| one.partitions.contains(of));
-        let mut counted = BTreeSet::new();
-        let recorded = self.recorded.iter().filter(is_concerned).filter_map(|one| {
-            let is_lost = |it: &PartitionId| counted.insert(*it) && !self.is_returning(*it);
-            narrowed(one, one.partitions.iter().filter(is_lost).collect())
-        });
+        let returning = self.returning();
+        let recorded = self
+            .recorded
+            .iter()
+            .filter(is_concerned)
+            .filter_map(|one| narrowed(one, one.partitions.without(&returning)));
         let seen = self.emptied.iter().map(Arc::as_ref).filter(is_concerned).filter(|one| {
             // Most queries ask for one symbol that has all its ticks.
             let is_back = of.is_some_and(|of| self.known.restores.has_all(of, one.index));
             one.index < since && self.now_ms.saturating_sub(one.at_ms) < age_ms && !is_back
         });
         recorded.chain(seen.filter_map(|one| narrowed(one, self.lost(one).collect()))).collect()
+    }
+
+    /// Gives losses the times of the record, which are the same on every node and after a restart.
+    fn use_recorded_times(&self, losses: &mut [Loss]) {
+        for told in self.view.placement().recovery.losses.iter().filter(|it| it.at_ms > 0) {
+            let same = losses.iter_mut().filter(|loss| loss.index == told.index);
+            same.for_each(|loss| loss.at_ms = told.at_ms);
+        }
     }
 }
 
@@ -103,10 +119,10 @@ impl Snapshots {
     pub(crate) fn gaps(&self, series: Option<(u16, String)>) -> Gaps {
         let sight = Sight::of(self);
         let assignments = &sight.view.placement().assignments;
-        let of = match series {
-            None => None,
+        let (of, symbol) = match series {
+            None => (None, None),
             Some((table, name)) => match self.log.state().symbol_id(&name) {
-                Some(symbol) => Some(sight.view.partition(table, symbol)),
+                Some(symbol) => (Some(sight.view.partition(table, symbol)), Some(symbol)),
                 None => return Gaps::default(),
             },
         };
@@ -114,8 +130,38 @@ impl Snapshots {
         let returning = partitions().filter(|one| sight.is_returning(PartitionId(*one))).count();
         let began =
             partitions().filter_map(|one| Some(assignments.get(one as usize)?.base_epoch.0));
-        let lost = sight.losses(of, LOSS_REPORTED_MS).iter().map(report).collect();
+        // A partition counts only in its newest loss.
+        let mut counted = BTreeSet::new();
+        let mut lost = sight.losses(of, LOSS_REPORTED_MS);
+        lost.retain(|loss| symbol.is_none_or(|id| id < loss.symbols() && !loss.times().is_empty()));
+        let lost = lost.into_iter().filter_map(|mut loss| {
+            let partitions = loss.partitions.iter().filter(|it| counted.insert(*it)).collect();
+            loss.ticks.take_if(|_| partitions != loss.partitions);
+            loss.partitions = partitions;
+            let is_lost = of.map_or(!loss.partitions.is_empty(), |of| loss.partitions.contains(of));
+            is_lost.then(|| report(&loss))
+        });
+        let lost = lost.collect();
         Gaps { lost, returning: returning as u32, generation: began.max().unwrap_or(0) }
+    }
+
+    /// What reads of one partition may lack, or reads of any.
+    pub(crate) fn lacks(&self, of: Option<PartitionId>) -> Lacks {
+        let sight = Sight::of(self);
+        let mut losses = sight.losses(of, LOSS_REPORTED_MS);
+        sight.use_recorded_times(&mut losses);
+        let symbols = self.log.state().symbols_len();
+        Lacks { returning: sight.returning(), losses, symbols, view: sight.view }
+    }
+
+    /// The losses that a snapshot of this moment carries.
+    pub(super) fn carried_losses(&self) -> Vec<CarriedLoss> {
+        let carried = |loss: Loss| {
+            let times = loss.times();
+            CarriedLoss { partitions: loss.partitions, from_ns: times.start, to_ns: times.end }
+        };
+        let losses = self.lacks(None).losses.into_iter();
+        losses.filter(|loss| !loss.times().is_empty()).map(carried).collect()
     }
 
     /// The losses, the disks, and what `recover` would do.
@@ -125,7 +171,7 @@ impl Snapshots {
         RecoveryReport {
             index: placement.index,
             bits: placement.bits,
-            losses: sight.losses(None, LOSS_REPORTED_MS),
+            losses: self.lacks(None).losses,
             disks: placement.reported_disks(),
             restored: placement.recovery.restored,
             forecast: placement.forecast_recovery(),
@@ -146,6 +192,7 @@ pub(super) async fn log(snapshots: Arc<Snapshots>) {
     let mut decided = BTreeSet::new();
     loop {
         let index = state.index();
+        snapshots.emptied.count_symbols(|| state.symbols_len());
         let sight = Sight::of(&snapshots);
         decided.retain(|index| sight.emptied.iter().any(|one| one.index == *index));
         // The event of a shortened partition has a line of its own.

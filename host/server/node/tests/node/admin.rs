@@ -87,7 +87,7 @@ async fn exchange(address: SocketAddr, request: &[u8]) -> String {
 
 /// The status code and the body of a page.
 async fn get(address: SocketAddr, page: &str) -> (u16, String) {
-    let request = format!("GET {page} HTTP/1.1\r\nHost: zepto\r\n\r\n");
+    let request = format!("GET {page} HTTP/1.1\r\nHost: localhost\r\n\r\n");
     let answer = exchange(address, request.as_bytes()).await;
     let (head, body) = answer.split_once("\r\n\r\n").expect("a head and a body");
     (code(head), body.to_owned())
@@ -214,7 +214,8 @@ async fn metrics_agree_with_the_status() {
             && page.contains("\nzepto_node_ready 1")
     })
     .await;
-    let plain = b"GET /metrics HTTP/1.1\r\nHost: z\r\nAccept: text/plain;version=0.0.4\r\n\r\n";
+    let plain =
+        b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nAccept: text/plain;version=0.0.4\r\n\r\n";
     let plain = exchange(admin(&first), plain).await;
     assert!(plain.contains("content-type: text/plain; version=0.0.4"), "{plain}");
     assert!(plain.contains("# TYPE zepto_rpc_requests_total counter"), "{plain}");
@@ -265,7 +266,7 @@ async fn stopping_node_is_not_ready() {
     let watching = tokio::spawn(async move {
         let mut answers = Vec::new();
         while let Ok(mut stream) = TcpStream::connect(address).await {
-            let request = b"GET /readyz HTTP/1.1\r\nHost: z\r\n\r\n";
+            let request = b"GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n";
             let mut answer = Vec::new();
             if stream.write_all(request).await.is_err()
                 || stream.read_to_end(&mut answer).await.is_err()
@@ -330,15 +331,35 @@ async fn invalid_requests_are_refused() {
     let long = "x".repeat(16 << 20);
     let cases = [
         (
-            format!("POST / HTTP/1.1\r\nHost: z\r\nContent-Length: {}\r\n\r\n{long}", long.len()),
+            format!(
+                "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{long}",
+                long.len()
+            ),
             405,
         ),
         (format!("GET / HTTP/1.1\r\nx: {long}\r\n\r\n"), 431),
-        ("POST /metrics HTTP/1.1\r\nHost: z\r\nContent-Length: 3\r\n\r\nabc".to_owned(), 405),
-        ("DELETE /status HTTP/1.1\r\nHost: z\r\n\r\n".to_owned(), 405),
-        ("GET /metrics HTTP/1.1\r\nHost: z\r\nContent-Length: 999999999\r\n\r\n".to_owned(), 413),
-        ("GET /metrics HTTP/1.1\r\nHost: z\r\nTransfer-Encoding: chunked\r\n\r\n".to_owned(), 413),
-        (format!("GET /{} HTTP/1.1\r\nHost: z\r\n\r\n", "x".repeat(ADMIN_HEAD_BYTES_MAX)), 431),
+        (
+            "POST /metrics HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3\r\n\r\nabc".to_owned(),
+            405,
+        ),
+        ("DELETE /status HTTP/1.1\r\nHost: localhost\r\n\r\n".to_owned(), 405),
+        (
+            "GET /metrics HTTP/1.1\r\nHost: localhost\r\nContent-Length: 999999999\r\n\r\n"
+                .to_owned(),
+            413,
+        ),
+        (
+            "GET /metrics HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n"
+                .to_owned(),
+            413,
+        ),
+        (
+            format!(
+                "GET /{} HTTP/1.1\r\nHost: localhost\r\n\r\n",
+                "x".repeat(ADMIN_HEAD_BYTES_MAX)
+            ),
+            431,
+        ),
         (format!("GET / HTTP/1.1\r\nx: {}\r\n\r\n", "x".repeat(ADMIN_HEAD_BYTES_MAX)), 431),
         ("this is no HTTP\r\n\r\n".to_owned(), 400),
     ];
@@ -346,7 +367,7 @@ async fn invalid_requests_are_refused() {
         let answer = exchange(address, request.as_bytes()).await;
         assert_eq!(code_of(&answer), Some(expected), "{:.60}: {answer:.200}", request);
     }
-    let head = exchange(address, b"HEAD /healthz HTTP/1.1\r\nHost: z\r\n\r\n").await;
+    let head = exchange(address, b"HEAD /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n").await;
     assert!(head.starts_with("HTTP/1.1 200") && head.ends_with("\r\n\r\n"), "{head}");
     assert_eq!(get(address, "/healthz").await.0, 200, "still serving");
     node.stop().await;

@@ -62,7 +62,7 @@ pub async fn client(nodes: &[Node], shared_memory: bool) -> Client {
 }
 
 async fn summary(client: &Client, address: &str) -> Answer {
-    let query = Query { ask: QueryKind::Summary, partial: false };
+    let query = Query { ask: QueryKind::Summary, partial: false, allows_gaps: false };
     client.query_at(address, query, SOON).await.expect("answers")
 }
 

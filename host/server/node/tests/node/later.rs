@@ -43,12 +43,10 @@ async fn node_skips_later_hints_and_refuses_later_options_and_requests() {
 
     let range = json!({ "from_ns": 0, "to_ns": 9, "is_received": true });
     let series = json!({ "table": 0, "symbol": "A", "range": range, "of": "Summary" });
+    let query = json!({ "ask": { "Series": series }, "partial": false, "allows_gaps": false });
     let refused = [
         (message::encode(&json!({ "Jobs": { "history": true, "since": 5 } })), "since"),
-        (
-            message::encode(&json!({ "Query": { "ask": { "Series": series }, "partial": false } })),
-            "is_received",
-        ),
+        (message::encode(&json!({ "Query": query })), "is_received"),
         (with_field(&ping, "as_of"), "as_of"),
         (message::encode(&json!({ "Compact": { "table": 1 } })), "Compact"),
         (message::encode(&json!({ "Snapshot": "Prune" })), "Prune"),

@@ -10,9 +10,8 @@ use core::mem::ManuallyDrop;
 use core::sync::atomic::{AtomicU64, Ordering};
 use libloading::os::unix::{Library as Open, RTLD_LOCAL, RTLD_NOW};
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use zepto_abi::plugin::PluginStatus;
@@ -62,7 +61,7 @@ impl Library {
         static OPENED: AtomicU64 = AtomicU64::new(0);
         let number = OPENED.fetch_add(1, Ordering::Relaxed);
         let path = directory.join(format!("{sha256}-{number}.so"));
-        let made = DirBuilder::new().recursive(true).mode(0o700).create(directory);
+        let made = zepto_private::folder(directory);
         let copied = made.and_then(|()| replace(&path, bytes));
         copied.map_err(|error| system(&path, &error))?;
         // SAFETY: opening runs the library's constructors. The operator allowed native plugins and

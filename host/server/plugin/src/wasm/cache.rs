@@ -7,9 +7,9 @@
 use crate::file::Sha256;
 use core::hash::{Hash, Hasher};
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_NOW, utimensat};
-use std::fs::{self, DirBuilder, Permissions};
+use std::fs::{self, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
 use wasmtime::{Engine, Module};
@@ -40,7 +40,7 @@ impl Cache {
     /// # Errors
     /// When it belongs to another user.
     pub fn open(directory: &Path, engine: &Engine) -> io::Result<Self> {
-        DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+        zepto_private::folder(directory)?;
         if check_owner(directory).is_err() && !fs::symlink_metadata(directory)?.is_symlink() {
             fs::set_permissions(directory, Permissions::from_mode(0o700))?;
             for file in fs::read_dir(directory)? {

@@ -2,9 +2,9 @@
 
 use crate::disk::{Disk, DiskFile};
 use rustix::fs::{Advice, fadvise, major, minor, statfs, statvfs};
-use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, TryLockError};
+use std::fs::{self, File, Metadata, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::UNIX_EPOCH;
@@ -62,7 +62,7 @@ impl Folder {
     pub fn make(&self) -> io::Result<()> {
         let path = std::path::absolute(&self.path)?;
         let new = path.ancestors().take_while(|folder| !folder.exists()).count();
-        DirBuilder::new().recursive(true).mode(0o700).create(&path)?;
+        zepto_private::folder(&path)?;
         path.ancestors().skip(1).take(new).try_for_each(|parent| File::open(parent)?.sync_all())
     }
 
@@ -107,8 +107,8 @@ impl Folder {
     }
 
     fn file(&self, name: &str, is_new: bool) -> io::Result<Arc<dyn DiskFile>> {
-        let mut options = OpenOptions::new();
-        options.read(true).write(self.is_writable).create(is_new).truncate(is_new).mode(0o600);
+        let mut options = zepto_private::file();
+        options.read(true).write(self.is_writable).create(is_new).truncate(is_new);
         Ok(Arc::new(options.open(self.path.join(name))?))
     }
 

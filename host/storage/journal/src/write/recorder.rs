@@ -20,6 +20,7 @@ use zepto_core::journaled::Aside;
 use zepto_core::journaled::HoledCopy;
 use zepto_core::journaled::OfferedCopy;
 use zepto_core::lock::Lock;
+use zepto_core::lost_times::LostTimes;
 use zepto_core::slot::{self, Slot};
 use zepto_core::{PartitionId, ProducerId, Tick};
 use zepto_store::Store;
@@ -37,6 +38,8 @@ pub(crate) struct Block {
     /// Ticks to set aside. The writer syncs them before the records, which may drop their copies.
     pub surplus: Vec<Surplus>,
     pub wants_sync: bool,
+    /// The event times of the producers' ticks among the records.
+    pub times: LostTimes,
     /// The store after these records, for a checkpoint.
     pub image: Option<Box<Image>>,
 }
@@ -48,6 +51,8 @@ pub struct Recorder {
     blocks: SyncSender<Block>,
     returned: Receiver<Vec<Slot>>,
     records: Vec<Slot>,
+    /// See [`Block::times`].
+    times: LostTimes,
     surplus: Vec<Surplus>,
     /// The other buffer, unless the writer has it.
     spare: Option<Vec<Slot>>,
@@ -98,6 +103,7 @@ impl Recorder {
             blocks,
             returned,
             records: Vec::new(),
+            times: LostTimes::NONE,
             surplus: Vec::new(),
             spare: Some(Vec::new()),
             sent_records: 0,
@@ -145,6 +151,9 @@ impl Recorder {
         if !ticks.is_empty() {
             self.introduce(index, producer);
             self.records.extend_from_slice(ticks);
+            for time_ns in ticks.iter().map(|tick| slot::tick_of(tick).event_time_ns) {
+                self.times = self.times.with(LostTimes::of(time_ns..time_ns.saturating_add(1)));
+            }
         }
     }
 
@@ -479,10 +488,11 @@ impl Recorder {
         }
         let records = core::mem::replace(&mut self.records, self.spare.take().unwrap_or_default());
         let surplus = core::mem::take(&mut self.surplus);
+        let times = core::mem::replace(&mut self.times, LostTimes::NONE);
         self.sent_records = records.len();
         self.sent += 1;
         // The queue is empty, since the writer has returned the other buffer.
-        if self.blocks.try_send(Block { records, surplus, wants_sync, image }).is_err() {
+        if self.blocks.try_send(Block { records, surplus, wants_sync, times, image }).is_err() {
             self.shared.fail(&"its writer has ended");
         }
         self.log().wake(Worker::Writer);

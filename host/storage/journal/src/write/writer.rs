@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, Release};
 use std::sync::mpsc::{Receiver, SyncSender};
 use zepto_core::lock::Lock;
+use zepto_core::lost_times::LostTimes;
 use zepto_core::slot::{SLOT_BYTES, Slot};
 
 /// Bytes between two looks at the free space.
@@ -42,6 +43,14 @@ pub struct Writer {
     /// A block that has found no room.
     pub(crate) waiting: Option<Block>,
     pub(crate) bytes: Vec<u8>,
+    pub(crate) witness: Option<Box<dyn Witness>>,
+}
+
+/// Learns of ticks before they are written, and so before they are acknowledged.
+pub trait Witness: Send {
+    /// Ticks of these times are about to be written at the position `written` of the log, which is
+    /// synced up to `synced`. After an error they are not written, and the call may be repeated.
+    fn note(&mut self, times: LostTimes, written: u64, synced: u64) -> io::Result<()>;
 }
 
 /// The result of writing a block.
@@ -54,6 +63,11 @@ struct Appended {
 }
 
 impl Writer {
+    /// Tells `witness` of all further ticks.
+    pub fn set_witness(&mut self, witness: impl Witness + 'static) {
+        self.witness = Some(Box::new(witness));
+    }
+
     /// Asserts the invariants of the log, and that a start would replay the current file.
     ///
     /// # Panics
@@ -107,6 +121,10 @@ impl Writer {
         let LogFile { start, file } = &self.file;
         assert!(*start <= position, "the current file has the end of the log");
         assert!(log.synced.load(Relaxed) <= position, "no block overwrites synced bytes");
+        if let Some(witness) = self.witness.as_mut().filter(|_| block.times != LostTimes::NONE) {
+            let noted = witness.note(block.times, position, log.synced.load(Relaxed));
+            noted.map_err(JournalError::disk("note", "the times of unsynced ticks"))?;
+        }
         let mut end = position;
         if !block.records.is_empty() {
             let bytes = block::encode(log.stream, position, &block.records, &mut self.bytes);

@@ -101,7 +101,7 @@ impl Earlier {
             return Ok(());
         }
         let directory = writer.target.directory.join(directory_of(plan.rest.number));
-        fs::create_dir_all(&directory).map_err(SnapshotError::file(&directory))?;
+        zepto_private::folder(&directory).map_err(SnapshotError::file(&directory))?;
         for set in core::mem::take(&mut plan.reused) {
             let Stored { snapshot, files, .. } = &self.sets[&set.digest];
             let needed = set.content.shares().iter().filter(|share| own.contains(share.partition));

@@ -73,6 +73,15 @@ impl StoreReader {
         Some(load::load(&partition, watermark, since, symbols))
     }
 
+    /// The tables and symbols of the series in a partition; `None` if it is not here.
+    ///
+    /// # Errors
+    /// Cold ticks cannot be read.
+    pub fn series_in(&self, id: PartitionId) -> Result<Option<Vec<(u16, u32)>>> {
+        let Some((partition, _)) = self.shared.partition(id) else { return Ok(None) };
+        partition.series_list().keys(ALL_SERIES, ALL_TIMES, usize::MAX, &self.patience).map(Some)
+    }
+
     /// Summaries of all series of these partitions, in order of (table, symbol). `None` unless
     /// every partition was open at its epoch when the call began. Partitions that are closed during
     /// the call are still read.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use zepto_abi::{PartitionId, Tick};
 use zepto_core::fetch::SeriesKey;
+use zepto_core::kinds::is_of_row;
 
 use crate::cold::walk::{ALL_SERIES, ALL_TIMES, Patience};
 use crate::partition::SeriesList;
@@ -40,10 +41,11 @@ impl Store {
     }
 }
 
-/// Receive times do not count: a program stamps a message each time that it gets it.
+/// Receive times do not count: a program stamps a message each time that it gets it. But a row
+/// keeps a field in that place.
 fn is_same(stored: &Tick, wanted: &Tick) -> bool {
-    *stored
-        == Tick { sequence: stored.sequence, receive_time_ns: stored.receive_time_ns, ..*wanted }
+    let receive_time_ns = if is_of_row(wanted) { wanted } else { stored }.receive_time_ns;
+    *stored == Tick { sequence: stored.sequence, receive_time_ns, ..*wanted }
 }
 
 impl Search {
@@ -52,8 +54,8 @@ impl Search {
         self.end
     }
 
-    /// The lowest of some sequences at which a tick is stored, with any receive time. Among the
-    /// calls that share `ahead`, the start of the sequences must not fall.
+    /// The lowest of some sequences at which a tick is stored. Among the calls that
+    /// share `ahead`, the start of the sequences must not fall.
     ///
     /// # Errors
     /// Evicted ticks are damaged, or cannot be read.

@@ -68,6 +68,7 @@ impl Filled {
             parts: vec![Part { end, symbols: None }],
             cursor: None,
             rows_max,
+            allows_gaps: false,
         }
     }
 

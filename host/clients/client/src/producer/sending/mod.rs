@@ -88,6 +88,7 @@ impl<'a> Sending<'a> {
         (first, skip): (u64, u64),
         gauges: &'a Gauges,
     ) -> Self {
+        producer.waive_last_flush();
         producer.producer.refuse_offline();
         let now = producer.now();
         if from.is_some() {

@@ -31,10 +31,6 @@ pub(super) fn short(input: impl AsRef<[u8]>, options: &Options) -> Vec<String> {
     ticks(input, options).iter().map(line).collect()
 }
 
-fn with_depth() -> Options {
-    Options { depth: true, ..named("", "A") }
-}
-
 #[test]
 fn trades_keep_their_sides_and_ids() {
     let plain = named("", "A");
@@ -144,17 +140,21 @@ fn levels_are_never_trades() {
 }
 
 #[test]
-fn depth_keeps_the_levels_of_a_wide_file() {
+fn wide_file_keeps_its_levels_unless_only_the_best_are_wanted() {
     let level = |n| format!(",asks[{n}].price,asks[{n}].amount,bids[{n}].price,bids[{n}].amount");
     let rows = "1723161600,10,1,9,1,11,2,8,2\n1723161601,11,2,9,3,,,8,2\n";
     let text = format!("time{}{}\n{rows}", level(0), level(1));
     assert_eq!(
-        short(&text, &named("", "A")),
+        short(&text, &Options { best_only: true, ..named("", "A") }),
         ["bid Q 9 1", "ask Q 10 1", "bid Q 9 3", "ask Q 11 2"]
     );
     let expected = "clear L 0 0,bid L 9 1,bid L 8 2,ask L 10 1,ask L 11 2,bid L 9 3,ask L 10 0";
-    assert_eq!(short(&text, &with_depth()).join(","), expected);
-    refused(text.replace("asks[1].amount", "x"), &with_depth(), "level 1 lacks a price or a size");
+    assert_eq!(short(&text, &named("", "A")).join(","), expected);
+    refused(
+        text.replace("asks[1].amount", "x"),
+        &named("", "A"),
+        "level 1 lacks a price or a size",
+    );
 }
 
 #[test]
@@ -202,7 +202,7 @@ proptest! {
         let direction = Some(if is_backward { Direction::Backward } else { Direction::Forward });
         rows.sort_by_key(|row| row.0);
         for depth in [false, true] {
-            let options = Options { depth, direction, ..named("", "A") };
+            let options = Options { best_only: !depth, direction, ..named("", "A") };
             let ticks = ticks(WIDE.to_owned() + &lines.concat(), &options);
             let (mut builder, mut books) = (Builder::new(None), Vec::new());
             let mut note = |book: &Book| {

@@ -5,14 +5,14 @@ use zepto_core::limits::FEED_SAMPLE_ROWS;
 use zepto_feed::{KindName, Options};
 
 use super::parquet::written;
-use super::{TIME_NS, ignoring, lines, named, open, refused, rows};
+use super::{TIME_NS, ignoring, in_utc, lines, named, open, refused, rows};
 
 fn only(conditions: &[&str]) -> Options {
     let conditions = conditions.iter().map(|text| text.parse().expect("a condition")).collect();
     Options { conditions, ..Options::default() }
 }
 
-const NAMES: [&str; 7] = ["ts_ns", "symbol", "price", "size", "cond", "tape", "trade_id"];
+const NAMES: [&str; 7] = ["ts_ns", "symbol", "price", "size", "mark", "tape", "trade_id"];
 
 fn csv(records: &[Vec<String>]) -> String {
     let records = String::from_iter(records.iter().map(|record| record.join(",") + "\n"));
@@ -45,7 +45,7 @@ fn conditions_give_the_rows_of_a_file_without_the_others() {
         "binary symbol (STRING)",
         "double price",
         "int32 size",
-        "binary cond (STRING)",
+        "binary mark (STRING)",
         "int32 tape",
         "int64 trade_id",
     ];
@@ -60,14 +60,14 @@ fn conditions_give_the_rows_of_a_file_without_the_others() {
             assert_eq!(left_out as usize, all.len() - wanted.len());
         }
     };
-    check(&["cond!=M", "TAPE=2,0"], |it| it[4] != "M" && it[5] != "1");
-    check(&["cond=,F", "trade_id!=40000"], |it| matches!(&*it[4], "" | "F") && it[6] != "40000");
+    check(&["mark!=M", "TAPE=2,0"], |it| it[4] != "M" && it[5] != "1");
+    check(&["mark=,F", "trade_id!=40000"], |it| matches!(&*it[4], "" | "F") && it[6] != "40000");
 }
 
 #[test]
 fn mistakes_in_conditions_show() {
     let file = format!("ts_ns,symbol,kind,price,size\n{TIME_NS},X,trade,1,2\n");
-    refused(&file, &only(&["cond=M"]), "there is no column `cond`");
+    refused(&file, &only(&["mark=M"]), "there is no column `mark`");
     let mut feed = open(&file, &only(&["symbol!=x"])).unwrap();
     assert_eq!(rows(&mut *feed).unwrap().len(), 1);
     assert_eq!(feed.notes().to_string(), "0 x row whose column `symbol` is `x`, left out");
@@ -91,9 +91,9 @@ fn values_are_mapped_to_kinds() {
 #[test]
 fn columns_are_named_unless_they_are_read_or_ignored_on_purpose() {
     let ignored = |options| open(csv(&[]), &options).unwrap().ignored_columns();
-    assert_eq!(ignored(Options::default()), ["cond", "tape"]);
-    assert_eq!(ignored(ignoring("tape")), ["cond"]);
-    assert_eq!(ignored(only(&["cond=F"])), ["tape"]);
+    assert_eq!(ignored(Options::default()), ["mark", "tape"]);
+    assert_eq!(ignored(ignoring("tape")), ["mark"]);
+    assert_eq!(ignored(only(&["mark=F"])), ["tape"]);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn rows_that_are_left_out_still_show_the_day_and_the_repeated_hour() {
         let file = format!("time,symbol,price,size\n{others}{own},Y,1,1\n");
         lines(file, &options).concat().replace(" Y trade 1 1", "")
     };
-    let dated = Options { date: "2024-08-09".parse().ok(), ..only(&["symbol=Y"]) };
+    let dated = in_utc(Options { date: "2024-08-09".parse().ok(), ..only(&["symbol=Y"]) });
     assert_eq!(time_of_y(["23:59:00", "00:00:30"], "00:01:00", dated), "2024-08-10T00:01:00Z");
     let local = Options { zone: zepto_feed::parse_zone("America/New_York"), ..only(&["symbol=Y"]) };
     let before = ["2024-11-03 01:59:00", "2024-11-03 01:01:00"];
@@ -115,6 +115,6 @@ fn condition_applies_to_a_key_that_comes_late() {
     let line =
         |more| format!(r#"{{"ts_ns":{TIME_NS},"symbol":"X","price":1,"size":1{more}}}"#) + "\n";
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, line("").repeat(9_000) + &line(r#","cond":"M""#)).unwrap();
-    assert_eq!(super::lines_in(file.path(), &only(&["cond!=M"])).len(), 9_000);
+    std::fs::write(&file, line("").repeat(9_000) + &line(r#","mark":"M""#)).unwrap();
+    assert_eq!(super::lines_in(file.path(), &only(&["mark!=M"])).len(), 9_000);
 }

@@ -41,7 +41,7 @@ fn proposed(text: &str) -> feed::Proposal {
 fn columns_find_their_fields_as_people_name_them() {
     let yahoo = ",Date,Adj Close,Volume,Ticker\n0,2024-08-08,1.5,1e3,A\n1,2024-08-09,NA,null,A\n";
     assert_eq!(lines(yahoo, &of("volume:0,unused,adj_close")), ["A 1000,,1.5", "A ,,"]);
-    let european = "symbol;time;price;side\nA;2024-08-08T10:00;1,25;true\n";
+    let european = "symbol;time;price;side\nA;2024-08-08T10:00Z;1,25;true\n";
     assert_eq!(lines(european, &of("side:0,price:float")), ["A 1,1.25"]);
     assert_eq!(lines("symbol,time,a1\nA,2024-08-08,5\n", &of("a_1,a1")), ["A ,5"]);
     let klines = Options {
@@ -195,7 +195,7 @@ fn flag_or_column_that_would_be_lost_is_refused() {
         assert!(super::error_with(&text, &of("a")).contains("no field for the column `day`"));
         assert_eq!(lines(text, &of("a,day")), ["A 1,17"]);
     }
-    assert_eq!(lines("symbol,date,time,a\nA,2024-08-08,10:00,1\n", &of("a")), ["A 1"]);
+    assert_eq!(lines("symbol,date,time,a\nA,2024-08-08,10:00Z,1\n", &of("a")), ["A 1"]);
     refused("symbol,time,a,% chg\nA,2024-08-08,1,2\n", &of("a"), "--ignore '% chg'");
     refused(text, &Options { target: of("a").target, ..named("price=a", "") }, "and no price");
     let mapped = Options { field_columns: vec![("b".into(), "a".into())], ..of("a") };

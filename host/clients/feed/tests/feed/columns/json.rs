@@ -51,7 +51,7 @@ fn every_element_of_a_list_is_a_row() {
     refused(both, &named("", "X"), "both in a list and beside it");
     let databento =
         both.replace("\"px\"", r#""hd":{"rtype":10,"publisher_id":1},"action":"T","px""#);
-    let options = Options { price_exponent: Some(0), ..named("", "X") };
+    let options = Options { price_exponent: Some(0), best_only: true, ..named("", "X") };
     assert_eq!(lines(databento, &options).len(), 3, "a trade, and the best bid and ask");
 }
 

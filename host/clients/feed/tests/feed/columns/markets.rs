@@ -183,7 +183,9 @@ impl Form {
     fn ticks(&self, events: &[Event]) -> Vec<zepto_abi::Tick> {
         let lines = String::from_iter(events.iter().map(|event| self.line(event)));
         let text = format!("{}\n{lines}", self.header);
-        let options: Options = of_vendor(self.vendor, "A");
+        let is_local = self.vendor == Vendor::MetaTrader;
+        let zone = is_local.then_some(jiff::tz::TimeZone::UTC);
+        let options = Options { zone, ..of_vendor(self.vendor, "A") };
         ticks(text.trim_start(), &options)
     }
 

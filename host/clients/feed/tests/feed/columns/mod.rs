@@ -14,6 +14,7 @@ mod choices;
 mod databento;
 mod fields;
 mod files;
+mod guesses;
 mod json;
 mod json_books;
 mod markets;
@@ -75,6 +76,11 @@ fn named(columns: &str, symbol: &str) -> Options {
     let columns = pairs.map(|(role, name)| (role.parse().expect("a role"), name.into())).collect();
     let symbol = (!symbol.is_empty()).then(|| symbol.to_owned());
     Options { columns, symbol, ..Options::default() }
+}
+
+/// The same with `--timezone UTC`.
+fn in_utc(options: Options) -> Options {
+    Options { zone: Some(jiff::tz::TimeZone::UTC), ..options }
 }
 
 fn of_vendor(vendor: Vendor, symbol: &str) -> Options {

@@ -90,9 +90,14 @@ fn files_of_other_programs_are_read() {
         "2024-08-09T00:00:00.003Z ABC ask 61737.63 0",
     ];
     for name in ["pandas", "polars", "duckdb", "spark", "brotli"] {
-        assert_eq!(lines_in(&sample(name), &Options::default()), expected, "{name}");
+        let options = match name {
+            "polars" => Options::default(),
+            "duckdb" => super::in_utc(super::ignoring("conditions")),
+            _ => super::in_utc(Options::default()),
+        };
+        assert_eq!(lines_in(&sample(name), &options), expected, "{name}");
         let compressed = zstd::encode_all(&*fs::read(sample(name)).unwrap(), 1).unwrap();
-        assert_eq!(lines(compressed, &Options::default()), expected, "{name} in a pipe");
+        assert_eq!(lines(compressed, &options), expected, "{name} in a pipe");
     }
     // Only a timestamp without a zone is local.
     let berlin = Options { zone: feed::parse_zone("Europe/Berlin"), ..Options::default() };
@@ -102,14 +107,15 @@ fn files_of_other_programs_are_read() {
 
 #[test]
 fn refusals_name_their_cause() {
-    let plain = Options::default();
+    let plain = super::in_utc(Options::default());
     let duckdb = fs::read(sample("duckdb")).unwrap();
     refused(&duckdb[..duckdb.len() - 1], &plain, "cut off, damaged, or still being written");
     let sizes =
         "group size (LIST) { repeated group list { optional int64 element; } } optional int32 more";
     let lists = written(&[TRADES[0], TRADES[1], TRADES[2], sizes], &[], 0);
     refused(lists, &named("size=size.list.element", ""), "has lists");
-    refused(&duckdb, &named("time=date", ""), "--columns time=date+time");
+    let dated = Options { ignored: vec!["conditions".into()], ..named("time=date", "") };
+    refused(&duckdb, &dated, "--columns time=date+time");
     let error = |file: Vec<u8>| rows(&mut *open(file, &plain).unwrap()).unwrap_err().to_string();
     assert!(error(trades(&["1", "NaN"])).starts_with("in.csv: row 2: price is empty"));
     assert!(error(trades(&["0.30000000000000004"])).contains("add --round"));
@@ -131,7 +137,7 @@ fn folders_are_columns() {
     let row = ["34200000000", "5", "1"].map(String::from).to_vec();
     let file = written(&["int64 time (TIME(MICROS,false))", TRADES[2], TRADES[3]], &[row], 0);
     fs::write(place.join("0.parquet"), file).unwrap();
-    let found = lines_in(&place.join("0.parquet"), &Options::default());
+    let found = lines_in(&place.join("0.parquet"), &super::in_utc(Options::default()));
     assert_eq!(found, ["2024-08-09T09:30:00Z BTC/USD trade 5 1"]);
 }
 
@@ -203,8 +209,11 @@ fn parquet_equals_csv() {
         let csv: String = all.iter().map(|row| row.join(",") + "\n").collect();
         let csv = format!("{}\n{csv}", layout.replace(' ', ","));
         let file = written(&types.iter().map(|field| &**field).collect::<Vec<_>>(), &all, seed);
-        let options =
-            Options { on_bad_row: OnBadRow::Skip, keeps_first_word: true, ..Options::default() };
+        let options = Options {
+            on_bad_row: OnBadRow::Skip,
+            keeps_first_word: true,
+            ..super::in_utc(Options::default())
+        };
         let [of_csv, of_parquet] = [csv.into_bytes(), file].map(|file| {
             let mut feed = open(file, &options).unwrap();
             let rows = rows(&mut *feed).unwrap();

@@ -64,8 +64,8 @@ fn missing_suffix_of_r_is_none() {
 #[test]
 fn other_sources_need_the_column_named() {
     let text = file("ts_ns,symbol,price,size,conditions", &format!("{TIME_NS},A,2,1,#"), &["I"]);
-    assert_eq!(open(&text, &Options::default()).unwrap().ignored_columns(), ["conditions"]);
-    assert_eq!(sales(open(&text, &Options::default())), ["-:lrv"]);
+    super::refused(&text, &Options::default(), "--columns conditions=conditions");
+    assert_eq!(sales(open(&text, &super::ignoring("conditions"))), ["-:lrv"]);
     assert_eq!(sales(open(&text, &named("conditions=conditions", ""))), ["I:v"]);
 
     let values = ["12", "c(14, 41)", "4", "\\N", "#N/A", "c('@', 'I')"];

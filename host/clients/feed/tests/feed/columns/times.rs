@@ -2,7 +2,7 @@
 
 use zepto_feed::{Options, parse_zone};
 
-use super::{error_with, ignoring, lines, named, refused};
+use super::{error_with, ignoring, in_utc, lines, named, refused};
 
 /// A file with some columns for the time, and a row for each value.
 fn file(header: &str, values: &[&str]) -> String {
@@ -20,11 +20,11 @@ fn in_zone(zone: &str) -> Options {
 }
 
 fn in_form(form: &str) -> Options {
-    Options { time_format: Some(form.into()), ..Options::default() }
+    Options { time_format: Some(form.into()), ..in_zone("UTC") }
 }
 
 #[test]
-fn usual_forms_need_no_flag() {
+fn usual_forms_need_no_format() {
     let values = [
         "1723195800250",
         "1723195800.25",
@@ -45,7 +45,7 @@ fn usual_forms_need_no_flag() {
     ];
     for value in values {
         assert_eq!(
-            times("time", &[value], &Options::default()),
+            times("time", &[value], &in_zone("UTC")),
             ["2024-08-09T09:30:00.25Z"],
             "{value}"
         );
@@ -71,7 +71,7 @@ fn other_times_are_refused_with_their_reason() {
         ("09:30:00", "the time of day has no date"),
     ];
     for (value, words) in cases {
-        let error = error_with(&file("time", &[value]), &Options::default());
+        let error = error_with(&file("time", &[value]), &in_zone("UTC"));
         assert!(error.contains(words), "{error}");
     }
 }
@@ -91,7 +91,7 @@ fn promised_unit_is_kept() {
 
 #[test]
 fn date_and_time_of_day_are_joined() {
-    let plain = Options::default();
+    let plain = in_zone("UTC");
     let expected = ["2024-08-09T09:30:00Z"];
     let values = [
         "2024-08-09,9:30",
@@ -104,8 +104,11 @@ fn date_and_time_of_day_are_joined() {
     for value in values {
         assert_eq!(times("date,time", &[value], &plain), expected, "{value}");
     }
-    assert_eq!(times("Tag,Uhr", &["09.08.2024,09:30:00"], &named("time=Tag+Uhr", "")), expected);
-    assert_eq!(lines("20240809,9:30,5\n", &named("time=1+2,price=3", "X")).len(), 1);
+    assert_eq!(
+        times("Tag,Uhr", &["09.08.2024,09:30:00"], &in_utc(named("time=Tag+Uhr", ""))),
+        expected
+    );
+    assert_eq!(lines("20240809,9:30,5\n", &in_utc(named("time=1+2,price=3", "X"))).len(), 1);
     // As seconds, this number would be a day of 1974.
     let compact = ["20240809,143000250"];
     assert!(error_with(&file("date,time", &compact), &plain).contains("if it is the time of day"));
@@ -124,7 +127,7 @@ fn date_alone_is_refused_beside_a_time_of_day() {
         ("Date,local clock", "2024-08-09 00:00:00,9:30"),
     ] {
         let (day, clock) = header.split_once(',').unwrap();
-        let words = format!("--columns time={day}+{clock}");
+        let words = format!("time={day}+{clock}");
         refused(file(header, &[value]), &Options::default(), &words);
         refused(file(header, &[value]), &named("time=1", ""), &words);
         assert_eq!(times(header, &[value], &ignoring(clock)), ["2024-08-09T00:00:00Z"]);
@@ -188,7 +191,7 @@ fn changes_of_the_clocks_follow_the_rule() {
 fn time_of_day_may_be_a_number() {
     use zepto_core::time_unit::TimeUnit::{Microseconds, Seconds};
     let unit =
-        |unit| Options { time_unit: Some(zepto_feed::Unit::Since1970(unit)), ..named("", "") };
+        |unit| Options { time_unit: Some(zepto_feed::Unit::Since1970(unit)), ..in_zone("UTC") };
     for (value, options, expected) in [
         ("13015250", in_form("%Y%m%d %H%M%S%3f"), "01:30:15.25"),
         ("20530", in_form("%Y%m%d %H%M%S"), "02:05:30"),
@@ -217,7 +220,7 @@ fn zone_in_a_name_or_a_title_is_not_ignored() {
 }
 
 fn dated() -> Options {
-    Options { date: Some(jiff::civil::date(2024, 3, 10)), ..Options::default() }
+    Options { date: Some(jiff::civil::date(2024, 3, 10)), ..in_zone("UTC") }
 }
 
 /// For rows such as `A23:59`: the days after the date, and whether the feed warns.

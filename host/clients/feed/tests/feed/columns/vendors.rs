@@ -62,7 +62,7 @@ fn metatrader_leaves_unchanged_sides_empty() {
                  1723165200,1.6,1.7,1.7,3,1723165200300,24,3.0\n";
     let mut expected = expected.to_vec();
     expected.insert(3, "2024-08-09T01:00:00.3Z X bid 1.6 0".into());
-    assert_eq!(lines(frame, &named("", "X")), expected);
+    assert_eq!(lines(frame, &super::in_utc(named("", "X"))), expected);
 }
 
 #[test]

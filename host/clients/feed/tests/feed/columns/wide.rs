@@ -39,7 +39,8 @@ fn file<T: DataType>(field: &str, value: T::T, others: &[&str], program: &str) -
 }
 
 fn row(file: impl AsRef<[u8]>, round: bool) -> Option<Row> {
-    let mut feed = open(file, &Options { round, ..named("", "X") }).expect("a header");
+    let mut feed =
+        open(file, &super::in_utc(Options { round, ..named("", "X") })).expect("a header");
     rows(&mut *feed).ok()?.pop()
 }
 

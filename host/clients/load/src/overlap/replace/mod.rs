@@ -5,6 +5,7 @@
 //! attempt has stored.
 
 mod coverage;
+mod keyed;
 mod outline;
 mod period;
 mod presence;
@@ -13,17 +14,20 @@ mod scope;
 mod stored;
 
 pub(crate) use coverage::Coverage;
+pub(super) use keyed::DELETIONS_MAX;
 pub use period::Ambiguity;
 
-use super::{Counts, OverlapError, grown, record};
-use crate::inputs::{Input, Rows, read_rows};
-use crate::pump::tick_of;
+use super::record::{self, Mark};
+use super::{Counts, OverlapError, grown};
+use crate::inputs::{Input, Rows};
+use crate::pump::{BATCH_ROWS, tick_of};
 use crate::restore::ImportError;
 use crate::route::Choices;
-use crate::start::StartError;
+use crate::start::{StartError, kept_positions};
 use core::ops::RangeInclusive;
 use core::time::Duration;
 use coverage::names_of;
+use keyed::Keys;
 use outline::{Outline, Outliner};
 use scope::{InputBooks, Scope};
 use std::sync::Arc;
@@ -42,11 +46,13 @@ const DELETE_WITHIN: Duration = Duration::from_secs(60);
 /// The inputs of one command. They replace together, so that none deletes the ticks of another.
 ///
 /// Invariant: what is deleted is fixed before the first row is sent. A row within it is always
-/// sent, and any other one only if the cluster lacks it.
+/// sent, and so is each row with fields. Any other one is sent only if the cluster lacks it.
 #[derive(Debug)]
 pub struct Replacement {
     pub(super) cut: Cut,
-    pub(super) deleted: Arc<Coverage>,
+    deleted: Coverage,
+    /// The rows that are sent without a comparison.
+    pub(super) sent: Arc<Coverage>,
     /// The inputs that replace less than all times from their first row to their last.
     pub narrowed: Vec<Narrowed>,
     positions: Vec<FeedPosition>,
@@ -71,6 +77,10 @@ struct Planner {
     rows: u64,
     /// Whether the inputs have rows with fields. The heads of these stand for all their ticks.
     has_fields: bool,
+    /// Those of them that lie outside the named times.
+    keys: Keys,
+    /// Whether an earlier replacement with one of the inputs has not ended.
+    was_interrupted: bool,
     /// The input that is being read, by table.
     tables: Vec<Outliner>,
     books: InputBooks,
@@ -84,14 +94,20 @@ impl Planner {
         grown(&mut self.tables, table.into())
     }
 
-    fn add(&mut self, tick: &Tick) {
+    fn add(&mut self, tick: &Tick, names: &[String]) -> Result<(), OverlapError> {
         self.rows += 1;
-        self.has_fields |= zepto_rows::is_of_row(tick);
-        if !zepto_rows::is_part(tick) {
-            let tick = &zepto_rows::without_values(*tick);
-            self.table(tick.table).add(tick);
-            self.books.add(tick);
+        let is_of_row = zepto_rows::is_of_row(tick);
+        self.has_fields |= is_of_row;
+        if zepto_rows::is_part(tick) {
+            return Ok(());
         }
+        if is_of_row && !self.stated.as_ref().is_some_and(|it| it.contains(&tick.event_time_ns)) {
+            return Ok(self.keys.add(tick, names)?);
+        }
+        let tick = &zepto_rows::without_values(*tick);
+        self.table(tick.table).add(tick);
+        self.books.add(tick);
+        Ok(())
     }
 
     /// Notes the times of a tick that is not sent.
@@ -114,6 +130,7 @@ impl Planner {
             self.books.include(*times.start());
             self.books.include(*times.end());
         }
+        self.keys.end_input();
         self.scope.add(core::mem::take(&mut self.books), names);
         self.outlines.extend(self.tables.drain(..).filter_map(|table| table.finish(input, names)));
     }
@@ -138,13 +155,15 @@ impl Planner {
             for selection in outline.during(times) {
                 self.scope.check(stored, &selection)?;
             }
-            let period = period?;
+            let period = match period {
+                Err(OverlapError::UnclearPeriod { input, why, .. }) => {
+                    let ticks = stored.count(&Coverage::new(outline.during(outline.times())))?;
+                    return Err(OverlapError::UnclearPeriod { input, why, ticks });
+                }
+                period => period?,
+            };
             outline.cover(&period, &mut deleted)?;
             if self.stated.is_none() && outline.is_narrowed_by(&period) {
-                // Only ticks stray into the times of other files. Rows would be there twice.
-                if self.has_fields {
-                    return Err(outline.unclear(Ambiguity::TicksInPauses));
-                }
                 narrowed.push(Narrowed { input: outline.input, times: period.times });
             }
         }
@@ -153,8 +172,12 @@ impl Planner {
         for selection in deleted.iter_mut().filter(is_of_rows) {
             selection.kinds = selection.kinds.union(zepto_rows::KINDS);
         }
-        let deleted = Arc::new(Coverage::new(deleted));
-        Ok(Replacement { cut, deleted, narrowed, positions: Vec::new(), rows_left: self.rows })
+        let mut keyed = self.keys.plan(stored, self.was_interrupted)?;
+        keyed.sent.extend_from_slice(&deleted);
+        deleted.append(&mut keyed.deleted);
+        let (deleted, sent) = (Coverage::new(deleted), Arc::new(Coverage::new(keyed.sent)));
+        let (positions, rows_left) = (Vec::new(), self.rows);
+        Ok(Replacement { cut, deleted, sent, narrowed, positions, rows_left })
     }
 }
 
@@ -176,24 +199,36 @@ impl Replacement {
         let inputs = Vec::from_iter(inputs);
         let cut = Self::begin(cluster)?;
         let mut planner = Planner { stated: replaced_times.clone(), ..Planner::default() };
+        let mut unfinished = kept_positions(cluster)?;
+        unfinished.retain(|it| it.table == *table && Mark::of(it) == Some(Mark::Replacing));
         for Input { name, rows, .. } in inputs {
             let (Rows::Remembered(origin) | Rows::Unremembered(origin)) = rows else {
                 panic!("{name} cannot be read twice");
             };
+            if !unfinished.is_empty() {
+                let first_row = origin.first_row(options)?;
+                planner.was_interrupted |=
+                    unfinished.iter().any(|it| Some(it.first_row) == first_row);
+            }
             let mut feed = origin.open(&Options { marks_repeats: true, ..options.clone() })?;
             let marks_cancelled = feed.marks_cancelled_trades();
-            read_rows(&mut *feed, &|| cluster.gauges.is_stopped(), &mut |row| {
-                let tick = tick_of(row, *table, 0, 0);
-                if let Some(kind) = row.repeated_kind() {
-                    planner.add_old_sample(&Tick { kind, ..tick });
-                    return planner.add_times(&Tick { kind, ..tick });
+            feed.forgo_positions();
+            let mut rows = Vec::new();
+            while !cluster.gauges.is_stopped() && feed.next_batch(&mut rows, BATCH_ROWS)? > 0 {
+                for row in rows.drain(..) {
+                    let tick = tick_of(&row, *table, 0, 0);
+                    if let Some(kind) = row.repeated_kind() {
+                        planner.add_old_sample(&Tick { kind, ..tick });
+                        planner.add_times(&Tick { kind, ..tick });
+                        continue;
+                    }
+                    planner.add_old_sample(&tick);
+                    planner.add(&tick, feed.names())?;
+                    if marks_cancelled && tick.kind == Kind::OTHER {
+                        planner.table(*table).add_cancelled(&Tick { kind: Kind::TRADE, ..tick });
+                    }
                 }
-                planner.add_old_sample(&tick);
-                planner.add(&tick);
-                if marks_cancelled && tick.kind == Kind::OTHER {
-                    planner.table(*table).add_cancelled(&Tick { kind: Kind::TRADE, ..tick });
-                }
-            })?;
+            }
             cluster.check()?;
             if replaced_times.is_some() && feed.unfinished().is_some() {
                 return Err(OverlapError::Unfinished(name.clone()).into());
@@ -210,11 +245,12 @@ impl Replacement {
         stated: Option<RangeInclusive<u64>>,
     ) -> Result<Self, ImportError> {
         let cut = Self::begin(cluster)?;
-        let mut planner = Planner { stated, ..Planner::default() };
+        // A restore leaves no mark, and can be repeated at any time.
+        let mut planner = Planner { stated, was_interrupted: true, ..Planner::default() };
         let mut batch = Vec::new();
         while all.next_batch(&mut batch)? {
             cluster.check()?;
-            batch.drain(..).for_each(|tick| planner.add(&tick));
+            batch.drain(..).try_for_each(|tick| planner.add(&tick, all.names()))?;
         }
         planner.end_input("the snapshot", all.names());
         Ok(planner.finish(cluster, cut)?)
@@ -230,17 +266,7 @@ impl Replacement {
     /// # Errors
     /// An owner does not answer.
     pub fn count(&self, cluster: Blocking<'_>) -> Result<Option<u64>, OverlapError> {
-        let stored = Stored { cluster, cut: &self.cut };
-        let mut ticks = 0;
-        let mut is_complete = true;
-        for (index, selection) in self.deleted.selections().iter().enumerate() {
-            is_complete &= stored.scan(selection, &mut |name, tick| {
-                let counts = !zepto_rows::is_part(tick);
-                ticks += u64::from(counts && self.deleted.find(name, tick) == Some(index));
-                Ok(())
-            })?;
-        }
-        Ok(is_complete.then_some(ticks))
+        Stored { cluster, cut: &self.cut }.count(&self.deleted)
     }
 
     /// Notes an input whose rows are all stored.

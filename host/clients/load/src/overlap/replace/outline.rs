@@ -249,7 +249,7 @@ impl Outline {
     }
 
     pub fn unclear(&self, why: Ambiguity) -> OverlapError {
-        OverlapError::UnclearPeriod { input: self.input.clone(), why }
+        OverlapError::UnclearPeriod { input: self.input.clone(), why, ticks: None }
     }
 
     /// The event times from its first to its last row.

@@ -101,6 +101,9 @@ pub enum Ambiguity {
     /// It has a long pause, whose ticks could not be read.
     #[error("it has a long time without rows, and a disk cannot read all stored ticks")]
     Damage,
+    /// It has rows with fields, and the stored rows between them could not be read.
+    #[error("a disk cannot read all stored rows of its symbols and times")]
+    UnreadRows,
 }
 
 impl Timeline {

@@ -36,6 +36,34 @@ impl InputBooks {
     }
 }
 
+/// The stored ticks of a symbol that have a venue.
+#[derive(Default)]
+struct Load {
+    /// Of those with a venue of the inputs: the one that was stored first, and the last.
+    own: Option<(Tick, Tick)>,
+    strangers: Vec<(Venue, Tick)>,
+}
+
+impl Load {
+    fn add_own(&mut self, tick: &Tick) {
+        let (first, last) = self.own.get_or_insert((*tick, *tick));
+        if tick.sequence < first.sequence {
+            *first = *tick;
+        } else if tick.sequence > last.sequence {
+            *last = *tick;
+        }
+    }
+
+    /// Whether a tick was stored in its turn among the own ones, as a row of the same file is. The
+    /// file of another venue comes before or after all of them, with times that lie among theirs.
+    fn has_brought(&self, tick: &Tick) -> bool {
+        self.own.is_some_and(|(first, last)| {
+            (tick.sequence > first.sequence || tick.event_time_ns <= first.event_time_ns)
+                && (tick.sequence < last.sequence || tick.event_time_ns >= last.event_time_ns)
+        })
+    }
+}
+
 /// What the inputs of a replacement stand for.
 #[derive(Debug, Default)]
 pub(super) struct Scope {
@@ -94,20 +122,33 @@ impl Scope {
         let symbols =
             Symbols::Named(names_of(deleted).iter().filter(is_at_risk).cloned().collect());
         let selection = Selection { symbols, columns: ColumnSet::ALL, ..*deleted };
-        let mut strangers = BTreeMap::<u32, u64>::new();
-        let mut check = |name: &str, tick: &Tick| {
-            if let Some(venue) = Venue::of(tick).filter(|venue| !self.has_venue(name, *venue)) {
-                let count = strangers.entry(tick.symbol).or_default();
-                *count += 1;
-                // An input with several venues may have lost one with its few bad prints.
-                let has_tape = self.venues_of(name).any(|venues| venues.len() > 1);
-                if !has_tape || *count > BAD_PRINTS_MAX {
-                    return Err(OverlapError::ReplacesVenue { symbol: name.into(), venue });
+        let mut loads = BTreeMap::<String, Load>::new();
+        let refuse = |name: &str, venue| OverlapError::ReplacesVenue { symbol: name.into(), venue };
+        stored.scan(&selection, &mut |name, tick| {
+            if let Some(venue) = Venue::of(tick) {
+                let load = match loads.get_mut(name) {
+                    Some(load) => load,
+                    None => loads.entry(name.into()).or_default(),
+                };
+                if self.has_venue(name, venue) {
+                    load.add_own(tick);
+                } else if load.strangers.len() as u64 == BAD_PRINTS_MAX {
+                    return Err(refuse(name, venue));
+                } else {
+                    load.strangers.push((venue, *tick));
                 }
             }
             if is_book_at_risk(name) { self.check_book(name, tick) } else { Ok(()) }
-        };
-        stored.scan(&selection, &mut check).map(drop)
+        })?;
+        // A corrected input may have lost a venue with its few bad prints.
+        for (name, load) in &loads {
+            let has_tape = self.venues_of(name).any(|venues| venues.len() > 1);
+            let mut strangers = load.strangers.iter();
+            if let Some((venue, _)) = strangers.find(|(_, it)| !has_tape && !load.has_brought(it)) {
+                return Err(refuse(name, *venue));
+            }
+        }
+        Ok(())
     }
 
     fn venues_of(&self, name: &str) -> impl Iterator<Item = &BTreeSet<Venue>> {

@@ -1,6 +1,6 @@
 //! Reads the ticks that a replacement may delete.
 
-use super::coverage::names_of;
+use super::coverage::{Coverage, names_of};
 use crate::overlap::OverlapError;
 use zepto_client::ClientError;
 use zepto_client::blocking::Blocking;
@@ -22,10 +22,35 @@ impl Stored<'_> {
     /// Calls `give` for each selected tick, and returns whether all were readable. A replacement
     /// also repairs damage, so unreadable ticks are skipped. `give` may then see some ticks twice.
     pub fn scan(self, selection: &Selection, give: Give<'_>) -> Result<bool, OverlapError> {
+        self.scan_with_values(selection, &mut |name, tick| {
+            give(name, &zepto_rows::without_values(*tick))
+        })
+    }
+
+    /// As [`Self::scan`], but the ticks of rows keep the values of their fields.
+    pub fn scan_with_values(
+        self,
+        selection: &Selection,
+        give: Give<'_>,
+    ) -> Result<bool, OverlapError> {
         let names = names_of(selection);
         let ids = self.cluster.persist(|| self.cluster.client.find_symbols(names))?;
         let known = names.iter().zip(ids).filter_map(|(name, id)| id.map(|_| name.clone()));
         self.scan_symbols(selection, &Vec::from_iter(known), give)
+    }
+
+    /// Counts the ticks or rows that some selections have; `None` if a disk cannot read some.
+    pub fn count(self, all: &Coverage) -> Result<Option<u64>, OverlapError> {
+        let mut ticks = 0;
+        let mut is_complete = true;
+        for (index, selection) in all.selections().iter().enumerate() {
+            is_complete &= self.scan(selection, &mut |name, tick| {
+                let counts = !zepto_rows::is_part(tick);
+                ticks += u64::from(counts && all.find(name, tick) == Some(index));
+                Ok(())
+            })?;
+        }
+        Ok(is_complete.then_some(ticks))
     }
 
     fn scan_symbols(
@@ -43,13 +68,13 @@ impl Stored<'_> {
         let times = if is_nanoseconds(all.times.from_ns) { all.times } else { TimeRange::ALL };
         let selection = Selection { symbols: Symbols::Named(names.into()), times, ..*all };
         let mut scan =
-            cluster.persist(|| cluster.client.uncounted_scan(Some(cut), selection.clone()))?;
+            cluster.persist(|| cluster.client.scan_what_is_left(Some(cut), selection.clone()))?;
         loop {
             match cluster.wait(scan.next_block()) {
                 Ok(Some(block)) => block
                     .ticks()
                     .filter(|(_, tick)| all.times.contains(tick.event_time_ns))
-                    .try_for_each(|(name, tick)| give(name, &zepto_rows::without_values(tick)))?,
+                    .try_for_each(|(name, tick)| give(name, &tick))?,
                 Ok(None) => return Ok(true),
                 Err(ClientError::Refused { reason: Refusal::LimitReached, .. }) => break,
                 Err(error) => return Err(error.into()),

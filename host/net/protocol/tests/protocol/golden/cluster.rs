@@ -33,14 +33,16 @@ pub fn requests() -> Vec<Request> {
         Request::Status,
         Request::Placement(PlacementRequest { after: 47, wait_ms: 30_000, forks: 2 }),
         Request::Intern { names: vec!["A".into(), "ä".into()] },
-        Request::Query(Query { ask: QueryKind::Summary, partial: true }),
+        Request::Query(Query { ask: QueryKind::Summary, partial: true, allows_gaps: false }),
         Request::Query(Query {
             ask: series(SeriesQuery::Range { after: None, limit: 10 }),
             partial: false,
+            allows_gaps: false,
         }),
         Request::Query(Query {
             ask: series(SeriesQuery::Since { life: Some(Epoch(9)), from: 7, limit: 10 }),
             partial: false,
+            allows_gaps: false,
         }),
         Request::SubQuery(SubQuery::Summary { ownership: 1 << 40, is_partial: false }),
         Request::SubQuery(SubQuery::Series {
@@ -289,8 +291,16 @@ pub fn of_roles() -> (Vec<Request>, Vec<Response>) {
         kinds: KindSet::NONE,
         wanted: Wanted::Last(Default::default()),
     };
-    let step = Step { question, index: 3, parts: Vec::new(), cursor: None, rows_max: 4 };
-    let step = Request::RestrictedStep(Box::new((restriction.clone(), step)));
+    let step = Step {
+        question,
+        index: 3,
+        parts: Vec::new(),
+        cursor: None,
+        rows_max: 4,
+        allows_gaps: false,
+    };
+    let step = zepto_protocol::message::ReadRequest::Step(step);
+    let step = Request::RestrictedRead(Box::new((restriction.clone(), step)));
     let name = "b".into();
     let expires = Some("c".into());
     let problems = vec!["d".into()];

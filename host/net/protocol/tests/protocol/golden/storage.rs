@@ -5,7 +5,7 @@ use zepto_cluster::controllers::part::{PartReport, PartStage};
 use zepto_cluster::recovery::Forecast;
 use zepto_cluster::recovery::disks::{DiskReport, DiskState};
 use zepto_cluster::recovery::files::{Folder, Saved, Unsaved, Writer};
-use zepto_cluster::recovery::losses::Loss;
+use zepto_cluster::recovery::losses::{Extent, InheritedLoss, Loss};
 use zepto_cluster::recovery::restore::Offer;
 use zepto_cluster::topology::deletions::Selector;
 use zepto_core::partitions::Partitions;
@@ -217,8 +217,18 @@ pub fn of_history() -> (Vec<Request>, Vec<Response>) {
 pub fn of_disks() -> (Vec<Request>, Vec<Response>) {
     let nodes = "a".into();
     let partitions = Partitions::all(2);
-    let losses =
-        vec![Loss { index: 3, is_shortened: true, nodes, partitions, at_ms: 4, ticks: Some(5) }];
+    let inherited =
+        InheritedLoss { snapshot: "s".into(), partitions: Partitions::all(2), times: 4..5 };
+    let extent = Extent { symbols: Some(6), snapshot: Some("s".into()), ..Extent::default() };
+    let losses = vec![Loss {
+        index: 3,
+        is_shortened: true,
+        nodes,
+        partitions,
+        at_ms: 4,
+        ticks: Some(5),
+        extent,
+    }];
     let disks =
         vec![("b".into(), DiskReport { dir: "d".into(), state: DiskState::Full, aside_ticks: 6 })];
     let forecast =
@@ -234,6 +244,7 @@ pub fn of_disks() -> (Vec<Request>, Vec<Response>) {
             Request::Operate(Operation::ClearLosses { index: 9 }),
             Request::Operate(Operation::NoteFork { node: "c".into(), dir: "d".into() }),
             Request::HashAt(9),
+            Request::Operate(Operation::NoteLoss(inherited)),
         ],
         vec![
             Response::Recovery(report),

@@ -28,7 +28,14 @@ pub fn of_scans() -> (Vec<Request>, Vec<Response>) {
     let step = |wanted| {
         let question = Question { table: Some(2), times, kinds, wanted };
         let parts = vec![Part { end, symbols: Some(vec![308]) }];
-        ReadRequest::Step(Step { question, index: 309, parts, cursor, rows_max: 310 })
+        ReadRequest::Step(Step {
+            question,
+            index: 309,
+            parts,
+            cursor,
+            rows_max: 310,
+            allows_gaps: false,
+        })
     };
     let interest = Interest { table: 2, kinds, from_ns: 300, symbols_from: Some(301) };
     let base_epoch = end.life;
@@ -60,7 +67,11 @@ pub fn of_scans() -> (Vec<Request>, Vec<Response>) {
         Wanted::Count,
     ];
     let requests = wanted.map(step).into_iter().chain([
-        ReadRequest::Ends { partitions: [PARTITION].into_iter().collect(), is_partial: false },
+        ReadRequest::Ends {
+            partitions: [PARTITION].into_iter().collect(),
+            is_partial: false,
+            allows_gaps: false,
+        },
         ReadRequest::Subscribe(subscribe),
         ReadRequest::Find(vec!["A".into()]),
         ReadRequest::List { prefix: "A".into(), from: 300, issued: Some(301) },
@@ -97,11 +108,16 @@ pub fn of_scans() -> (Vec<Request>, Vec<Response>) {
             bars: Vec::new(),
             book: None,
         }))),
-        ReadAnswer::Ends { index: 300, ends: vec![end] },
+        ReadAnswer::Ends { index: 300, ends: vec![end], lost: [PARTITION].into_iter().collect() },
         ReadAnswer::Subscribe,
         ReadAnswer::Find(vec![Some(300), None]),
         ReadAnswer::Names(vec![Some("A".into()), None]),
-        ReadAnswer::List { symbols: vec![(300, "A".into())], next: 301, issued: 302 },
+        ReadAnswer::List {
+            symbols: vec![(300, "A".into())],
+            next: 301,
+            issued: 302,
+            may_be_stale: true,
+        },
     ]);
     let forwarded = Request::ReadAt(node, ReadRequest::Names(vec![300]));
     (
@@ -114,7 +130,14 @@ pub fn of_chunks() -> (Vec<Request>, Vec<Response>) {
     let times = TimeRange { from_ns: 1, to_ns: 2 };
     let wanted = Wanted::Chunks(ColumnSet::PRICE);
     let question = Question { table: None, times, kinds: KindSet::TRADES, wanted };
-    let step = Step { question, index: 3, parts: Vec::new(), cursor: None, rows_max: 4 };
+    let step = Step {
+        question,
+        index: 3,
+        parts: Vec::new(),
+        cursor: None,
+        rows_max: 4,
+        allows_gaps: false,
+    };
     let answer = step_answer(Page {
         chunks: vec![StoredChunk { after: 5, bytes: vec![6] }],
         ..Page::default()
@@ -138,6 +161,7 @@ pub fn of_corrections() -> (Vec<Request>, Vec<Response>) {
             Request::Read(ReadRequest::Ends {
                 partitions: [PARTITION].into_iter().collect(),
                 is_partial: true,
+                allows_gaps: false,
             }),
         ],
         vec![Response::DeletionsAfter(vec![(4, deletion)])],
@@ -185,11 +209,18 @@ pub fn of_counting() -> (Vec<Request>, Vec<Response>) {
         let counting = counting(TradeRule::ExtendedHours);
         let of = SeriesQuery::Counted { figure, kinds: KindSet::TRADES, counting };
         let ask = QueryKind::Series { table: 3, symbol: "a".into(), range, of };
-        Request::Query(Query { ask, partial: false })
+        Request::Query(Query { ask, partial: false, allows_gaps: false })
     };
     let step = |wanted| {
         let question = Question { table: None, times: range, kinds: KindSet::NONE, wanted };
-        let step = Step { question, index: 3, parts: Vec::new(), cursor: None, rows_max: 4 };
+        let step = Step {
+            question,
+            index: 3,
+            parts: Vec::new(),
+            cursor: None,
+            rows_max: 4,
+            allows_gaps: false,
+        };
         Request::Read(ReadRequest::Step(step))
     };
     let bars = Figure::Bars { interval_ns: 60, limit: 10 };
@@ -207,7 +238,14 @@ pub fn of_many_bars() -> (Vec<Request>, Vec<Response>) {
     let interval_ns = core::num::NonZeroU64::new(60).expect("not zero");
     let wanted = Wanted::Bars { interval_ns, limit: 10, counting: Default::default() };
     let question = Question { table: None, times, kinds: KindSet::TRADES, wanted };
-    let step = Step { question, index: 3, parts: Vec::new(), cursor: None, rows_max: 4 };
+    let step = Step {
+        question,
+        index: 3,
+        parts: Vec::new(),
+        cursor: None,
+        rows_max: 4,
+        allows_gaps: false,
+    };
     let mut one = Aggregate::default();
     one.add(Edge { time_ns: 8, sequence: 9, price: -10 }, 11);
     let mut two = one.clone();
@@ -220,21 +258,18 @@ pub fn of_many_bars() -> (Vec<Request>, Vec<Response>) {
 }
 
 pub fn of_bundles() -> (Vec<Request>, Vec<Response>) {
-    use zepto_protocol::message::{
-        BookNotes, Bundle, BundleAnswer, BundledAnswers, BundledReads, Gaps, GapsAround, Questions,
-        SeriesAtCut,
-    };
+    use zepto_protocol::message::{BookNotes, Bundle, Questions, SeriesAtCut};
     use zepto_store::reading::{BookImage, BookQuestion, BookStart};
     let wanted = Wanted::Book(BookQuestion { format: 1, kind: 2, venue: None, takes_image: true });
     let question = Question { table: Some(1), times: TimeRange::ALL, kinds: KindSet::ALL, wanted };
-    let reads = BundledReads::AtCut(Questions {
+    let questions = Questions {
         first: [wanted, Wanted::Tail(300), Wanted::Spans]
             .map(|wanted| Question { wanted, ..question })
             .into(),
         then: Some(question),
         with_notes: true,
-    });
-    let asked = Bundle { table: 1, symbol: "a".into(), with_gaps: true, reads };
+    };
+    let asked = Bundle { table: 1, symbol: "a".into(), allows_gaps: true, questions };
     let image = Some(BookImage { to_ns: 300, bytes: vec![1, 2] });
     let image = step_answer(Page {
         book: Some(BookStart { kind: 2, first_ns: 7, image }),
@@ -243,9 +278,8 @@ pub fn of_bundles() -> (Vec<Request>, Vec<Response>) {
     let end = End { partition: PARTITION, life: Epoch(3), sequence: 301 };
     let notes = Some(BookNotes::default());
     let series = SeriesAtCut { symbol: 5, index: 302, end, pages: vec![image], notes };
-    let gaps = Some(GapsAround { before: Gaps::default(), after: Gaps::default() });
-    let answer = BundleAnswer { gaps, reads: BundledAnswers::AtCut(Some(series)) };
-    (vec![Request::Bundle(Box::new(asked))], vec![Response::Bundle(Box::new(answer))])
+    let answers = vec![Response::Bundle(Some(Box::new(series))), Response::Gap { why: "a".into() }];
+    (vec![Request::Bundle(Box::new(asked))], answers)
 }
 
 pub fn of_tables() -> (Vec<Request>, Vec<Response>) {

@@ -153,6 +153,12 @@ fn take_without_names(body: &[u8], version: Version) -> Result<(Topology, &[u8])
         (topology.placement.spaces, body) = take(body)?;
         (*Arc::make_mut(&mut topology.tables), body) = take(body)?;
     }
+    if version >= Version::SERVED {
+        let recovery = Arc::make_mut(&mut topology.placement.recovery);
+        let extents;
+        ((extents, recovery.unsynced), body) = take(body)?;
+        recovery.losses.set_extents(extents);
+    }
     Ok((topology, body))
 }
 

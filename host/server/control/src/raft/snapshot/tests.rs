@@ -8,8 +8,9 @@ use crate::entry;
 use crate::testing::{activate, bootstrap, feed_position, intern};
 use earlier::{encode, split};
 use proptest::prelude::*;
-use zepto_cluster::recovery::RecoveryStep;
 use zepto_cluster::recovery::disks::{DiskReport, DiskState};
+use zepto_cluster::recovery::losses::InheritedLoss;
+use zepto_cluster::recovery::{RecoveryStep, Unsynced};
 use zepto_cluster::replay::EarlierVersions;
 use zepto_cluster::topology::deletions::{Deletion, Selector};
 use zepto_cluster::topology::deploys::{Answer, DeployChange, DeployStep, Module};
@@ -19,7 +20,8 @@ use zepto_cluster::topology::journals::{
     Condition, IncarnationRecord, JournalStep, Offer, OfferedCopy,
 };
 use zepto_cluster::topology::strategy::{Call, Change, Choice};
-use zepto_cluster::topology::{Applied, Balancing, Command};
+use zepto_cluster::topology::{Applied, Balancing, Command, Placement};
+use zepto_core::lost_times::LostTimes;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 
 fn after(mut topology: Topology, commands: impl IntoIterator<Item = Command>) -> Topology {
@@ -129,12 +131,35 @@ fn with_recovery() -> Topology {
     all
 }
 
+/// Earlier releases stored no extents, so their losses cover all that came before them.
+fn without_extents(topology: &Topology) -> Placement {
+    let mut placement = topology.placement.clone();
+    let losses = &mut std::sync::Arc::make_mut(&mut placement.recovery).losses;
+    losses.set_extents(vec![Default::default(); losses.iter().count()]);
+    placement
+}
+
+#[test]
+fn extents_of_losses_and_unsynced_times_are_read_back() {
+    let told = Unsynced { incarnation: Incarnation(1), times: LostTimes::of(5..9) };
+    let partitions = [PartitionId(1)].into_iter().collect();
+    let inherited = InheritedLoss { snapshot: "s".into(), partitions, times: 2..3 };
+    let steps =
+        [RecoveryStep::Unsynced(NodeId(1), Incarnation(3), told), RecoveryStep::Inherit(inherited)];
+    let before = with_journal_after([Command::Upgrade { version: Version::NEWEST }]);
+    let topology = after(before, steps.map(|step| Command::Recovery(Box::new(step))));
+    let back = decode(&super::encode(&topology).unwrap()).unwrap().placement;
+    assert_eq!(back, topology.placement);
+    assert_eq!(back.recovery.unsynced[&NodeId(1)], told);
+    assert!(back.recovery.losses.iter().any(|loss| loss.times() == (2..3)));
+}
+
 #[test]
 fn forks_survive_a_snapshot() {
     let before = with_journal_after([Command::Upgrade { version: Version::CHECKS }]);
     let topology = after(before, [Command::Recovery(Box::new(RecoveryStep::Alone(NodeId(1))))]);
     assert_eq!(topology.placement.recovery.forks.len(), 1);
-    assert_eq!(decode(&encode(&topology).unwrap()).unwrap().placement, topology.placement);
+    assert_eq!(decode(&encode(&topology).unwrap()).unwrap().placement, without_extents(&topology));
 }
 
 #[test]
@@ -160,7 +185,7 @@ fn bytes_of_history_are_stable() {
     let restarting = [1, 1, 3, 1, 0, 1];
     let names = [1, 0];
     assert!(bytes.ends_with(&[&is_on[..], &keep, &restarting, &names].concat()), "{bytes:?}");
-    assert_eq!(decode(&bytes).unwrap().placement, topology.placement);
+    assert_eq!(decode(&bytes).unwrap().placement, without_extents(&topology));
 }
 
 #[test]
@@ -221,7 +246,7 @@ fn bytes_of_holes_are_stable() {
     let fills = [1, 0];
     let names = [1, 0];
     assert!(bytes.ends_with(&[&copies[..], &repairing, &fills, &names].concat()), "{bytes:?}");
-    assert_eq!(decode(&bytes).unwrap().placement, topology.placement);
+    assert_eq!(decode(&bytes).unwrap().placement, without_extents(&topology));
 }
 
 #[test]
@@ -325,7 +350,7 @@ fn decoding_returns_encoded_topology() {
         assert_eq!((today[0], encode(&decode(&today).unwrap())), (FORMAT, Ok(bytes.clone())));
         let back = decode(&bytes).unwrap();
         assert_eq!(back.version, topology.version);
-        assert_eq!(back.placement, topology.placement);
+        assert_eq!(back.placement, without_extents(&topology));
         assert_eq!((&back.feeds, back.balancing), (&topology.feeds, topology.balancing));
         assert_eq!((&back.jobs, back.placed), (&topology.jobs, topology.placed));
         assert_eq!((&back.deploys, &back.strategy), (&topology.deploys, &topology.strategy));
@@ -367,7 +392,10 @@ fn bytes_of_every_format_are_stable() {
 fn format_has_the_parts_of_the_last_release_in_their_order() {
     for topology in [with_journal(), with_plugins(), with_recovery()] {
         let topology = after(topology, [Command::Upgrade { version: Version::NEWEST }]);
-        assert_eq!(super::encode(&topology).unwrap()[1..], encode(&topology).unwrap()[1..]);
+        let (today, earlier) = (super::encode(&topology).unwrap(), encode(&topology).unwrap());
+        // The names come last in both.
+        let names = encode_names(&topology.symbols, 0..topology.symbols.len()).unwrap().len() + 1;
+        assert!(today[HEAD..].starts_with(&earlier[HEAD..earlier.len() - names]));
     }
 }
 

@@ -4,7 +4,6 @@ use crate::config::Config;
 use jiff::Timestamp;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 /// The `audit_file` that means standard output.
@@ -19,16 +18,26 @@ pub(super) struct Sink {
     bytes_max: u64,
     /// How many full files stay; `None` for all.
     keep: Option<u32>,
+    /// A node that knows only the cluster secret keeps no log.
+    is_on: bool,
 }
 
 impl Sink {
     pub fn new(config: &Config) -> Self {
         let path = config.audit_file.clone().unwrap_or_else(|| config.data_dir.join("audit.log"));
-        Self { path, bytes_max: config.audit_bytes.0, keep: config.audit_keep }
+        Self {
+            path,
+            bytes_max: config.audit_bytes.0,
+            keep: config.audit_keep,
+            is_on: config.has_logins(),
+        }
     }
 
     /// Appends whole lines. The file is opened each time, so it can be renamed at any time.
     pub fn append(&self, text: &str, syncs: bool) -> io::Result<()> {
+        if !self.is_on {
+            return Ok(());
+        }
         if self.path == Path::new(STANDARD_OUTPUT) {
             let mut output = io::stdout().lock();
             return output.write_all(text.as_bytes()).and_then(|()| output.flush());
@@ -39,7 +48,7 @@ impl Sink {
         if is_full && let Err(error) = self.rotate() {
             tracing::warn!(path = %self.path.display(), %error, "cannot rotate the audit log");
         }
-        let mut file = File::options().append(true).create(true).mode(0o600).open(&self.path)?;
+        let mut file = zepto_private::file().append(true).open(&self.path)?;
         let before = file.metadata()?;
         if before.is_file() && before.len() == 0 {
             File::open(self.folder())?.sync_all()?;

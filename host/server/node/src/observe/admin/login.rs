@@ -19,7 +19,7 @@ use zepto_rpc::Rejection;
 use zepto_rpc::secure::{Chain, ClusterSecret, Key};
 
 /// The pages that need no login.
-const PROBES: [&str; 2] = ["/healthz", "/readyz"];
+pub(super) const PROBES: [&str; 2] = ["/healthz", "/readyz"];
 
 /// The client of one connection.
 #[derive(Clone)]
@@ -49,18 +49,21 @@ pub(super) async fn check(
             request.extensions_mut().insert(caller);
             next.run(request).await
         }
-        _ if is_probe => match next.run(request).await {
-            failed if failed.status().is_server_error() => {
-                failure(failed.status(), "unavailable; a login shows why")
-            }
-            passed => passed,
-        },
+        _ if is_probe => without_reason(next.run(request).await),
         Ok(caller) => {
             let why = caller.deny("http", "the right to all symbols; use a monitor");
             forbidden(why.text + ", or the view Ticks of the web page")
         }
         Err(why) => challenge(&why),
     }
+}
+
+/// The answer of a probe, for a visitor who may not see more than its status.
+pub(super) fn without_reason(answer: Response) -> Response {
+    if answer.status().is_server_error() {
+        return failure(answer.status(), "unavailable; a login shows why");
+    }
+    answer
 }
 
 /// The admin port of a node that has no identities.

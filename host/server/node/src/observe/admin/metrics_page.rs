@@ -26,8 +26,10 @@ impl MetricsPage {
         let listener = zepto_rpc::bind_tcp(address).and_then(TcpListener::from_std)?;
         let answer = move |headers: HeaderMap| async move { pages::of_metrics(&headers, page()) };
         let router = Router::new().route("/metrics", get(answer));
-        let pages = Pages { router: router.layer(from_fn(pages::check_request)), access: None };
-        Ok(Self(Admin::serving(listener.local_addr()?, listener, pages)))
+        let router = router.layer(from_fn(pages::check_request));
+        let address = listener.local_addr()?;
+        let loopback = address.ip().is_loopback().then(Default::default);
+        Ok(Self(Admin::serving(address, listener, Pages { router, access: None, loopback })))
     }
 
     /// The bound address.

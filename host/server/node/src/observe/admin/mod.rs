@@ -7,6 +7,7 @@
 
 mod download;
 pub(crate) mod login;
+pub(crate) mod loopback;
 pub(crate) mod metrics_page;
 pub(crate) mod pages;
 mod web;
@@ -23,6 +24,7 @@ use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use login::{OpenPort, Visitor};
+use loopback::Loopback;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -73,10 +75,15 @@ impl Admin {
             secret: observer.local.secret.clone(),
         };
         let mut router = pages::router(Arc::clone(observer));
-        if observer.local.access.is_none() {
+        let access = observer.local.access.clone().filter(|access| access.has_logins());
+        if access.is_none() {
             router = router.layer(Extension(port));
         }
-        let pages = Pages { router, access: observer.local.access.clone() };
+        let loopback = address.ip().is_loopback().then(|| Loopback {
+            users: config.local_users(address),
+            hosts: config.allow_hosts.as_slice().into(),
+        });
+        let pages = Pages { router, access, loopback };
         tracing::info!(%address, "admin HTTP");
         Ok(Some(Self::serving(address, listener, pages)))
     }
@@ -119,6 +126,8 @@ impl Drop for Admin {
 struct Pages {
     router: Router,
     access: Option<Arc<Access>>,
+    /// It counts only without `access`.
+    loopback: Option<Loopback>,
 }
 
 /// Accepts connections up to the limit; further ones wait in the kernel.
@@ -164,12 +173,18 @@ fn log_panic(ended: Result<(), tokio::task::JoinError>) {
 
 /// Serves one request.
 async fn serve_connection(mut socket: TcpStream, address: SocketAddr, pages: Pages) {
-    let Pages { router, access } = pages;
+    let Pages { mut router, access, loopback } = pages;
     let limit = TimeLimit::after(Duration::from_millis(ADMIN_CONNECTION_MS));
-    let router = router.layer(Extension(limit.clone()));
+    router = router.layer(Extension(limit.clone()));
     let within = Duration::from_millis(ADMIN_HEADER_TIMEOUT_MS);
     let answer = async |stream: &mut TcpStream| {
-        let Some(access) = access else { return serve_request(stream, router).await };
+        let Some(access) = access else {
+            if let Some(loopback) = loopback {
+                let neighbour = loopback.neighbour(address, stream.local_addr()?).await;
+                router = router.layer(from_fn_with_state(neighbour, loopback::check));
+            }
+            return serve_request(stream, router).await;
+        };
         let tls = access.certificates.as_ref().map(|it| TlsAcceptor::from(it.for_https()));
         let with_login = |chain| {
             router.layer(from_fn_with_state(Visitor { access, address, chain }, login::check))

@@ -66,6 +66,8 @@ pub(super) fn router(observer: Arc<Observer>) -> Router {
         secret: observer.local.secret.clone(),
         ..ClientOptions::new([&observer.local.address])
     });
+    // The page shows what there is, below a warning.
+    let client = client.allowing_gaps();
     let web = Arc::new(Web {
         observer,
         client: client.within(OWNER_WITHIN),

@@ -9,9 +9,9 @@
 
 use super::ends::{Barred, Ends};
 use std::collections::BTreeSet;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use zepto_cluster::controllers::deploy::Probation;
@@ -128,10 +128,9 @@ impl Modules {
         }
         let path = self.path(module, UPLOAD);
         let write = || {
-            fs::create_dir_all(&self.0)?;
+            zepto_private::folder(&self.0)?;
             // Two operators may send the same module at once.
-            let mut options = OpenOptions::new();
-            let file = options.write(true).create(true).truncate(false).mode(0o600).open(&path)?;
+            let file = zepto_private::file().open(&path)?;
             file.write_all_at(&part.bytes, part.offset)?;
             if part.is_last {
                 file.set_len(end)?;

@@ -86,9 +86,9 @@ impl Files {
     pub fn write(&self, source: &Source<'_>, image: &Image) -> io::Result<()> {
         self.check_room()?;
         let folder = self.of_book(&source.key);
-        fs::create_dir_all(&folder)?;
+        zepto_private::folder(&folder)?;
         let name = format!("{}-{}", image.book.to_ns, source.series.index);
-        fs::write(folder.join(name), self.encode(&source.key, image)?)
+        zepto_private::write(folder.join(name), self.encode(&source.key, image)?)
     }
 
     /// Removes the files of a book that end after a time, and up to that of its source.

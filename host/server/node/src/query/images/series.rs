@@ -106,7 +106,14 @@ impl<'a> Series<'a> {
         let question = Question { table: Some(table), times, kinds, wanted };
         let parts = vec![Part { end: self.end, symbols: Some(vec![symbol]) }];
         let rows_max = BLOCK_ROWS_MAX as u32;
-        Ok((self.read)(&Step { question, index: self.index, parts, cursor, rows_max })??)
+        Ok((self.read)(&Step {
+            question,
+            index: self.index,
+            parts,
+            cursor,
+            rows_max,
+            allows_gaps: true,
+        })??)
     }
 }
 

@@ -298,8 +298,14 @@ impl Turn<'_> {
         let question =
             Question { table: None, times, kinds, wanted: Wanted::Summaries(Default::default()) };
         let parts = vec![Part { end: cut.end, symbols: None }];
-        let step =
-            Step { question, index: cut.index, parts, cursor, rows_max: SCAN_SYMBOLS_MAX as u32 };
+        let step = Step {
+            question,
+            index: cut.index,
+            parts,
+            cursor,
+            rows_max: SCAN_SYMBOLS_MAX as u32,
+            allows_gaps: true,
+        };
         let page = (self.read)(&step).map_err(Unread::from)?.map_err(Unread::from)?;
         let mut wishes = Vec::new();
         for (table, symbol, _, summary) in &page.summaries {

@@ -127,6 +127,7 @@ impl Attempt<'_> {
         let restore =
             Restore::new(&checked.manifest, checked.sources.clone(), Selection::default());
         let restore = restore.without(self.deleted_since(&checked.manifest).unwrap_or_default());
+        restore.keep_losses(&client.within(NAME_WITHIN)).await.map_err(|e| cluster(&e))?;
         let gauges = Arc::new(Gauges::default());
         *snapshots.sending.locked() = Some(Arc::clone(&gauges));
         let inside = Arc::clone(&gauges);
