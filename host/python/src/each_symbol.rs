@@ -11,11 +11,11 @@ use pyo3::prelude::*;
 use std::collections::BTreeMap;
 use zepto_arrow::answers::{SymbolRows, with_symbols};
 use zepto_arrow::{ArrowError, LateTimes, RecordBatch};
-use zepto_client::Client;
 use zepto_client::market::MarketError;
 use zepto_client::query::Series;
 use zepto_client::scan::Selection;
 use zepto_client::subscriber::Position;
+use zepto_client::{Client, ClientError};
 
 /// A batch ends with the page that takes it to so many rows. They are still in the caches of the
 /// core when they are converted.
@@ -86,6 +86,9 @@ pub(crate) fn gather<R: Reader, F: Future<Output = Result<R, MarketError>> + Sen
             match one {
                 Ok(one) => all.add(symbol, one, convert),
                 Err(MarketError::Book(why)) => return Ok(Err((symbol, why))),
+                Err(MarketError::Client(ClientError::Gap(why))) if is_many => {
+                    return Err(ClientError::Gap(format!("{symbol}: {why}")));
+                }
                 Err(MarketError::Client(error)) => return Err(error),
             }
         }

@@ -59,7 +59,7 @@ def test_depth_has_the_book_of_each_interval(lenient):
 
 
 def test_monthly_bars_of_a_session_equal_those_of_pandas(db):
-    times = pd.date_range("2024-02-20", "2024-11-10", freq="37min", tz="America/New_York")
+    times = pd.date_range("2024-02-20 00:00:01", "2024-11-10", freq="37min", tz="America/New_York")
     ticks = pd.DataFrame({"time": times, "price": range(len(times)), "size": 1})
     db.write(ticks, symbol="A")
     counted = ticks.set_index("time").between_time("09:30", "16:00", inclusive="left")

@@ -45,6 +45,6 @@ def test_view_of_trades_has_their_sides_and_ids(db):
     assert rows == db.trades("A").to_arrow().select(["side", "id"]).to_pylist()[1:]
     assert rows == [{"side": "sell", "id": 8}]
     own = {"mine": {"price": [10], "side": ["long"]}}
-    joined = db.sql("select side from trades join mine using (price)", frames=own)
+    joined = db.sql("select mine.side from trades join mine using (price)", frames=own)
     assert joined.to_arrow().to_pylist() == [{"side": "long"}]
     assert "side" not in db.sql("from ticks").to_arrow().column_names

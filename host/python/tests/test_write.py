@@ -249,7 +249,7 @@ def test_stray_row_replaces_only_the_times_that_are_named(db):
     with pytest.warns(WriteWarning) as caught:
         assert write(second, overlap="replace").replaced == 0
     added, spared = (str(warning.message) for warning in caught)
-    assert "1 row outside of the replaced" in added and "replace_from and replace_to" in spared
+    assert "1 row outside of the replaced" in added and "lie among its rows" in spared
     times = {"replace_from": dt.datetime(2024, 7, 1, 11, 30), "replace_to": "2024-07-03"}
     dry = write(second, overlap="replace", dry_run=True, **times)
     assert (dry.replaced, dry.stored) == (3, 0)

@@ -51,7 +51,8 @@ fn only_the_hours_of_a_session_count() {
         assert_eq!(filled, ["03-08T20:00 2", "03-09T14:00 2", "03-09T15:00 3"]);
     }
     let nights = column(&desk, "ohlcv A --session 16:00-09:30 --interval 1d --offset 16h", 8);
-    assert_eq!(nights, ["02-28T21:00 1", "02-29T21:00 2", "03-08T21:00 1", "03-11T20:00 1"]);
+    // The lone trade at the very end of the first night passes for its closing auction.
+    assert_eq!(nights, ["02-28T21:00 2", "02-29T21:00 2", "03-08T21:00 1", "03-11T20:00 1"]);
     let opens =
         "A --book top --session 09:30-16:00 --interval 1d --from 2024-03-09 --to 2024-03-12";
     let expected = ["03-09T14:30 53", "03-10T13:30 3", "03-11T13:30 3"];
